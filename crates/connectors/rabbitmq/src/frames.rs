@@ -263,6 +263,9 @@ fn take<'a>(input: &mut &'a [u8], size: usize) -> Result<&'a [u8], Problem> {
 }
 
 #[cfg(test)]
+mod property_tests;
+
+#[cfg(test)]
 mod tests {
     use lapin::{BasicProperties, protocol::basic::parse_properties};
 

@@ -68,3 +68,6 @@ fn decoded(text: &[u8]) -> Result<String, String> {
     String::from_utf8(percent_decode(&spaced).collect())
         .map_err(|_| "Invalid form: a field is in another encoding, such as ISO-8859-1; send UTF-8".to_owned())
 }
+
+#[cfg(test)]
+mod property_tests;
