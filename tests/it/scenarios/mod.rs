@@ -143,6 +143,8 @@ mod reload;
 #[cfg(feature = "all")]
 mod renames;
 #[cfg(feature = "all")]
+mod repeats;
+#[cfg(feature = "all")]
 mod rollout;
 #[cfg(feature = "all")]
 mod rotation;

@@ -19,8 +19,9 @@ use crate::{
     expression::{Bounds, EvaluationError, Expression},
     ids::Ids,
     inbox::{
+        fallback_key::{fallback_key, hides_a_repeat},
         intake::{
-            config::{KeyFallback, KeyRule, Origins, SourceConfig, SourceKind},
+            config::{KeyRule, Origins, SourceConfig, SourceKind},
             delivery,
         },
         observer::{InboxEvent, InboxObserver},
@@ -192,13 +193,24 @@ impl Reader {
             RepeatRule::Redelivery => {
                 delivery::id(config.kind, received).unwrap_or_else(|| self.ids.next().to_string())
             }
-            rule => match found.or_else(|| fallback_key(config, received)) {
+            rule => match found.or_else(|| self.fallback_key(config, received)) {
                 Some((key, _)) if rule == RepeatRule::Key => key,
                 Some((key, origin)) => return (Some(key), origin),
                 None => return (None, KeyOrigin::Trusted),
             },
         };
         (Some(key), KeyOrigin::Trusted)
+    }
+
+    fn fallback_key(&self, config: &SourceConfig, received: &Received) -> Option<(String, KeyOrigin)> {
+        if hides_a_repeat(config, received) && self.warnings.may("fallbackKey") {
+            tracing::warn!(
+                source = config.name,
+                "a retried message has no idempotency key, so it may be stored twice; set idempotencyKeyPath to a field \
+                 that it has, or attributeHeaders.idempotencyKey to x-message-id"
+            );
+        }
+        fallback_key(config, received)
     }
 
     /// Reports whether a field of the manifest has found a value, until it has found its first one.
@@ -293,30 +305,12 @@ fn whole_aggregate_id(config: &SourceConfig, received: &Received, found: Option<
     Some(id)
 }
 
-fn not_blank(text: &Option<String>) -> Option<String> {
+pub(super) fn not_blank(text: &Option<String>) -> Option<String> {
     text.clone().filter(|text| !text.trim().is_empty())
 }
 
-fn record_key(config: &SourceConfig, received: &Received) -> Option<String> {
+pub(super) fn record_key(config: &SourceConfig, received: &Received) -> Option<String> {
     if config.kind.has_record_keys() { not_blank(&received.record_key) } else { None }
-}
-
-/// The broker's id, Kafka's record key where it is asked for, position or digest. HTTP has the id of a CloudEvent, or the digest.
-/// All messages without a body, such as the deletes of Kafka, have the same digest, so their position tells them apart.
-fn fallback_key(config: &SourceConfig, received: &Received) -> Option<(String, KeyOrigin)> {
-    if !config.kind.is_broker() {
-        let key =
-            received.message_id.clone().or_else(|| config.settings.key_from_digest.then(|| digest(&received.body)));
-        return key.map(|key| (key, KeyOrigin::Named));
-    }
-    let named = not_blank(&received.message_id)
-        .or_else(|| record_key(config, received).filter(|_| config.settings.idempotency_from_record_key));
-    let uses_position = config.settings.key_fallback == KeyFallback::Position || received.body.is_empty();
-    Some(match (named, &received.position) {
-        (Some(key), _) => (key, KeyOrigin::Named),
-        (None, Some(position)) if uses_position => (position.clone(), KeyOrigin::Position),
-        (None, _) => (digest(&received.body), KeyOrigin::Digest),
-    })
 }
 
 /// The query of a webhook, if its Source has `storeQuery`. It is then a part of the message, like the body.

@@ -8,6 +8,7 @@
 //! Both steps tell an [`observer`] what they have done. Metrics and the [`source_activity`] are made from that.
 
 mod attributes;
+mod fallback_key;
 pub mod forward;
 pub mod intake;
 pub mod observer;

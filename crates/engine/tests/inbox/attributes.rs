@@ -92,6 +92,24 @@ async fn key_origin_order() {
     assert_eq!(read(kafka(false, KeyFallback::Digest), Received { body: Bytes::new(), ..record() }).await.0, "t/0/5");
 }
 
+/// With another key, a redelivery of what an earlier release has stored would be stored again.
+#[tokio::test(start_paused = true)]
+async fn messages_of_queuebox_get_the_keys_that_releases_have_stored() {
+    use SourceKind::{Kafka, Nats, PubSub, RabbitMq, Sqs};
+    for (kind, message_id, key) in [
+        (Kafka, None, EMPTY_DIGEST),
+        (Nats, Some("broker"), "broker"),
+        (RabbitMq, Some("broker"), "broker"),
+        (Sqs, Some("broker"), "broker"),
+        (PubSub, Some("broker"), "sender"),
+    ] {
+        let sent = with_headers(EMPTY, &[("x-message-id", "sender"), ("x-attempt", "1")]);
+        let received = Received { message_id: message_id.map(str::to_owned), ..sent };
+        assert_eq!(read(source(kind), received).await.0, key, "{kind:?}");
+    }
+    assert_eq!(read(source(PubSub), bare(EMPTY)).await.0, "broker");
+}
+
 #[tokio::test(start_paused = true)]
 async fn attribute_headers_are_renamed() {
     let mut config = source(SourceKind::Nats);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use queuebox_core::{headers, ports::Received, standard_headers::MESSAGE_ID};
+use queuebox_core::{headers, ports::Received};
 use serde::{Deserialize, Deserializer, de::Error};
 
 const RECEIVED_SUBSCRIPTION: &str = "x-received-subscription";
@@ -47,11 +47,9 @@ impl Pulled {
         {
             headers::set(&mut headers, "traceparent", context);
         }
-        // A repeated publish gets a new id from Pub/Sub, but keeps that of its sender.
-        let own_id = headers::last(&headers, MESSAGE_ID).filter(|id| !id.trim().is_empty());
         let mut received = Received {
             body: message.data.clone(),
-            message_id: Some(own_id.unwrap_or(&message.message_id).to_owned()),
+            message_id: Some(message.message_id.clone()),
             headers,
             position: Some(message.message_id.clone()),
             record_key: self.key().map(str::to_owned),

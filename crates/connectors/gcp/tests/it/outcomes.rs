@@ -129,7 +129,8 @@ async fn a_message_is_held_through_an_outage_and_its_late_acknowledgement_stops_
     let bodies = Vec::from_iter(server.requests().iter().filter(is_acknowledgement).map(Recorded::json));
     assert_eq!(bodies, [json!({}), json!({ "ackIds": ["a"] })], "a reconnect would add an empty one");
     let (_, stored, _) = intake.log().pop().unwrap();
-    assert_eq!((stored.message_id.as_deref(), stored.record_key.as_deref()), (Some("own"), Some("k")));
+    assert_eq!(queuebox_core::headers::last(&stored.headers, "x-message-id"), Some("own"));
+    assert_eq!(stored.record_key.as_deref(), Some("k"));
     assert_eq!(queuebox_core::headers::last(&stored.headers, "traceparent"), Some("context"));
 }
 

@@ -25,6 +25,7 @@ use super::{
 use crate::{
     inbox::{
         attributes::{self, Attributes, DIGEST, KEY_CHARACTERS_MAX, KeyOrigin, digest, key_problem},
+        fallback_key::message_id,
         observer::{Arrival, InboxEvent, Rejection},
     },
     json::{self, Unusable},
@@ -192,7 +193,12 @@ impl SourceIntake {
     /// The row of a message whose body is not read.
     fn unread_row(&self, received: &Received, payload: Bytes) -> Box<Candidate> {
         let attributes = fitting(self.config(), self.reader.without_body(self.config(), received));
-        self.row(received, unread_key(received), Attributes { key_origin: KeyOrigin::Trusted, ..attributes }, payload)
+        self.row(
+            received,
+            unread_key(self.config(), received),
+            Attributes { key_origin: KeyOrigin::Trusted, ..attributes },
+            payload,
+        )
     }
 
     /// The dead letter of an element of a batch. Its key comes from its bytes, so that a corrected one is no duplicate.
@@ -319,8 +325,9 @@ pub(super) fn reduced(mut row: NewInboxRow, fault: &Fault) -> Option<NewInboxRow
 }
 
 /// The key of a broker message whose body is not read. It is never that of another message.
-pub(super) fn unread_key(received: &Received) -> String {
-    let [id, position] = [&received.message_id, &received.position].map(|text| text.as_deref().unwrap_or_default());
+pub(super) fn unread_key(config: &SourceConfig, received: &Received) -> String {
+    let id = message_id(config.kind, received).unwrap_or_default();
+    let position = received.position.as_deref().unwrap_or_default();
     digest(format!("{id} {position} {}", digest(&received.body)).as_bytes())
 }
 

@@ -41,7 +41,8 @@ impl SourceIntake {
 
     /// Fails unless all parts are stored.
     pub(super) async fn store_in_parts(&self, received: Received) -> Admission {
-        let (key, headers) = (unread_key(&received), json::object_of_strings(&stored_headers(&received)));
+        let key = unread_key(&self.config, &received);
+        let headers = json::object_of_strings(&stored_headers(&received));
         let problem = if has_large_headers(&received) {
             format!("the headers have more than {} MiB: send smaller ones", headers::BYTES_MAX >> 20)
         } else {
