@@ -24,7 +24,7 @@ pub struct Received {
     pub message_id: Option<String>,
     /// The content type, where the protocol has it outside of the headers.
     pub content_type: Option<String>,
-    /// Kafka's record key as text.
+    /// Kafka's record key as text, the message group of a FIFO queue of SQS, or the ordering key of Pub/Sub.
     pub record_key: Option<String>,
     /// The broker's own time of publishing, microseconds since 1970.
     pub published_at_us: Option<i64>,

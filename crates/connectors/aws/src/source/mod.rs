@@ -147,13 +147,13 @@ impl SqsSource {
         if messages.is_empty() {
             return Ok(());
         }
-        let (name, unwraps) = (self.queue.target.name(), self.queue.config.settings.unwrap_sns);
+        let (queue, unwraps) = (&self.queue.target, self.queue.config.settings.unwrap_sns);
         let holding = OnceLock::new();
         let down = |reason: &str| {
             holding.get_or_init(|| self.holding.subscribe());
             self.health.down(reason);
         };
-        let admitting = admit_through_outage(intake, messages, |message| received(message, name, unwraps), down);
+        let admitting = admit_through_outage(intake, messages, |message| received(message, queue, unwraps), down);
         let mut admissions = tokio::select! {
             admissions = admitting => admissions.into_iter(),
             never = self.keep_hidden(messages) => match never {},
@@ -168,7 +168,7 @@ impl SqsSource {
                 }
             }
         }
-        let deleted = self.queue.delete(&stored).await;
+        let deleted = self.queue.delete(stored).await;
         let Some(fault) = first_fault else {
             backoff.reset();
             return deleted.map_err(Failure::Request);

@@ -9,7 +9,7 @@ use aws_sdk_sqs::{
         MessageSystemAttributeName, QueueAttributeName,
     },
 };
-use tokio::sync::OnceCell;
+use tokio::{sync::OnceCell, time::sleep};
 
 use crate::{
     config::{SourceConfig, Target},
@@ -18,6 +18,9 @@ use crate::{
 
 /// Longest wait for a response, in addition to the time for which SQS waits for messages.
 const RESPONSE_MAX: Duration = Duration::from_secs(15);
+
+/// The pauses before a failed deletion is tried again.
+const DELETE_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 
 pub(super) struct Queue {
     pub config: SourceConfig,
@@ -45,7 +48,20 @@ impl Queue {
         Ok(response.messages.unwrap_or_default())
     }
 
-    pub async fn delete(&self, messages: &[&Message]) -> Result<(), Error> {
+    /// Tries again after a failure, because a message that stays in a FIFO queue holds its group for the visibility timeout.
+    /// The SDK's retries would not cover the failure of a single entry.
+    pub async fn delete(&self, mut messages: Vec<&Message>) -> Result<(), Error> {
+        for pause in DELETE_PAUSES {
+            if self.try_delete(&mut messages).await.is_ok() {
+                return Ok(());
+            }
+            sleep(pause).await;
+        }
+        self.try_delete(&mut messages).await
+    }
+
+    /// Leaves in `messages` those that may not be deleted.
+    async fn try_delete(&self, messages: &mut Vec<&Message>) -> Result<(), Error> {
         if messages.is_empty() {
             return Ok(());
         }
@@ -56,7 +72,10 @@ impl Queue {
         let entries = Some(entries.collect());
         let deleting =
             self.client().await.delete_message_batch().queue_url(&self.config.settings.queue_url).set_entries(entries);
-        first_failure(request(&self.config.service.identity, RESPONSE_MAX, Box::pin(deleting.send())).await?.failed())
+        let response = request(&self.config.service.identity, RESPONSE_MAX, Box::pin(deleting.send())).await?;
+        let failed = response.failed().iter().filter_map(|entry| messages.get(entry.id().parse::<usize>().ok()?));
+        *messages = failed.copied().collect();
+        first_failure(response.failed())
     }
 
     /// Hides the messages for `time` from now.

@@ -7,8 +7,12 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use queuebox_core::{headers, ports::Received};
 use serde::Deserialize;
 
+use crate::config::Target;
+
 /// The header with the name of the queue.
 const RECEIVED_QUEUE: &str = "x-received-queue";
+/// The header with the message group of a standard queue.
+const RECEIVED_GROUP: &str = "x-received-group";
 
 /// What SNS puts around a message, unless the subscription has raw message delivery.
 #[derive(Deserialize)]
@@ -29,18 +33,21 @@ struct Attribute {
     value: serde_json::Value,
 }
 
-pub(super) fn received(message: &Message, queue: &str, unwrap_sns: bool) -> Received {
+pub(super) fn received(message: &Message, queue: &Target, unwrap_sns: bool) -> Received {
     let system = |name: System| message.attributes().and_then(|attributes| attributes.get(&name));
     let body = message.body().unwrap_or_default();
     let attributes = message.message_attributes().into_iter().flatten().map(|(name, value)| {
         let binary = || text_of(value.binary_value().map(AsRef::as_ref).unwrap_or_default());
         (name.clone(), value.string_value().map_or_else(binary, str::to_owned))
     });
+    // Only a FIFO queue orders a group. On a standard queue it names a tenant, whose messages must not wait for each other.
+    let group = system(System::MessageGroupId);
+    let (order, tenant) = if queue.is_fifo() { (group, None) } else { (None, group) };
     let mut received = Received {
         body: body.to_owned().into(),
         headers: attributes.collect(),
         message_id: message.message_id.clone(),
-        record_key: system(System::MessageGroupId).cloned(),
+        record_key: order.cloned(),
         published_at_us: system(System::SentTimestamp).and_then(|ms| ms.parse::<i64>().ok()?.checked_mul(1_000)),
         is_redelivered: system(System::ApproximateReceiveCount).is_none_or(|count| count != "1"),
         ..Received::default()
@@ -52,7 +59,8 @@ pub(super) fn received(message: &Message, queue: &str, unwrap_sns: bool) -> Rece
     if unwrap_sns {
         received.set_origin(headers::RECEIVED_TOPIC, &topic.unwrap_or_default());
     }
-    received.set_origin(RECEIVED_QUEUE, queue);
+    received.set_origin(RECEIVED_QUEUE, queue.name());
+    received.set_origin(RECEIVED_GROUP, tenant.map_or("", String::as_str));
     received
 }
 

@@ -11,6 +11,10 @@ use queuebox_conformance::{
 use queuebox_core::{headers::last, ports::Source, settings::aws::SourceSettings};
 use queuebox_testkit::{Answer, Aws, Proxy, Recorder, aws, unique, with};
 use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional},
+    net::{TcpListener, TcpStream},
+};
 
 use crate::{disturb, service};
 
@@ -155,7 +159,7 @@ async fn a_message_stays_hidden_while_it_is_stored_and_is_deleted_afterwards() {
     };
     let intake = FakeIntake::new();
     intake.hold();
-    let running = Running::start(Arc::new(SqsSource::new(config(sqs.url(), &sqs.url_for("/1/q")))), intake);
+    let running = Running::start(Arc::new(SqsSource::new(config(sqs.url(), &sqs.url_for("/1/q.fifo")))), intake);
     sqs.wait_for(3, HANG).await;
     let extended = json!([{ "Id": "0", "ReceiptHandle": "receipt", "VisibilityTimeout": 2 }]);
     assert_eq!(entries("ChangeMessageVisibilityBatch")[..2], [extended.clone(), extended]);
@@ -177,4 +181,77 @@ async fn an_outdated_count_is_no_backlog() {
     sqs.wait_for(1, HANG).await;
     assert_eq!(running.source.backlog().await.unwrap().waiting, 0);
     running.stop().await;
+}
+
+impl Harness {
+    async fn with_fifo_queue() -> Self {
+        let (aws, name) = (aws().await, unique("qb") + ".fifo");
+        Self { proxy: Proxy::to(aws.port()).await, url: aws.create_queue(&name).await, aws, name }
+    }
+
+    async fn send_in_group(&self, body: &str) {
+        let mut message = json!({ "QueueUrl": self.url, "MessageBody": body, "MessageGroupId": "group" });
+        if self.name.ends_with(".fifo") {
+            message["MessageDeduplicationId"] = json!(body);
+        }
+        self.aws.boto3("sqs", "send_message", message).await;
+    }
+}
+
+#[tokio::test]
+async fn only_the_group_of_a_fifo_queue_is_an_order() {
+    for (harness, order, tenant) in
+        [(Harness::start().await, None, Some("group")), (Harness::with_fifo_queue().await, Some("group"), None)]
+    {
+        harness.send_in_group("1").await;
+        let running = Running::start(harness.source().await, FakeIntake::new());
+        running.intake.stores(1).await;
+        let (_, received, _) = running.intake.log().remove(0);
+        assert_eq!((received.record_key.as_deref(), last(&received.headers, "x-received-group")), (order, tenant));
+        running.stop().await;
+    }
+}
+
+/// Passes requests on to `port`, but gives `response` to the first deletion. The emulator closes each connection after
+/// one request.
+async fn fail_first_deletion(listener: TcpListener, port: u16, response: String) {
+    let mut response = Some(response);
+    loop {
+        let (mut client, _) = listener.accept().await.unwrap();
+        let mut head = [0; 4096];
+        let length = client.peek(&mut head).await.unwrap_or_default();
+        let failure = response.take_if(|_| String::from_utf8_lossy(&head[..length]).contains("DeleteMessageBatch"));
+        tokio::spawn(async move {
+            match failure {
+                Some(response) => {
+                    client.write_all(response.as_bytes()).await?;
+                    client.read_to_end(&mut Vec::new()).await.map(drop)
+                }
+                None => {
+                    let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+                    copy_bidirectional(&mut client, &mut server).await.map(drop)
+                }
+            }
+        });
+    }
+}
+
+#[tokio::test]
+async fn one_failed_deletion_does_not_hold_a_group_for_the_visibility_timeout() {
+    let failed_entry = r#"{"Successful":[],"Failed":[{"Id":"0","SenderFault":false,"Code":"InternalError"}]}"#;
+    for (status, body) in [(500, "{}"), (200, failed_entry)] {
+        let (harness, listener) = (Harness::with_fifo_queue().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let mut config = config(format!("http://{}", listener.local_addr().unwrap()), &harness.url);
+        config.settings.visibility_timeout = Duration::from_secs(3600);
+        let response =
+            format!("HTTP/1.1 {status} \r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        let proxy = tokio::spawn(fail_first_deletion(listener, harness.aws.port(), response));
+        let running = Running::start(Arc::new(SqsSource::new(config)), FakeIntake::new());
+        for count in 1..=2 {
+            harness.send_in_group(&count.to_string()).await;
+            running.intake.stores(count).await;
+        }
+        running.stop().await;
+        proxy.abort();
+    }
 }
