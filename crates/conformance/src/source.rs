@@ -164,6 +164,7 @@ struct Seen {
     failed_proofs: usize,
     position: Option<String>,
     gaps: Vec<String>,
+    rereadings: Vec<String>,
 }
 
 /// An intake that stores in memory, and fails or hangs when it is told to.
@@ -214,6 +215,11 @@ impl FakeIntake {
     /// The gaps that were reported.
     pub fn gaps(&self) -> Vec<String> {
         self.seen.lock().gaps.clone()
+    }
+
+    /// The reports that the source reads old messages again.
+    pub fn rereadings(&self) -> Vec<String> {
+        self.seen.lock().rereadings.clone()
     }
 
     /// Bodies that are stored.
@@ -299,6 +305,10 @@ impl Intake for FakeIntake {
 
     fn report_gap(&self, detail: &str) {
         self.seen.lock().gaps.push(detail.to_owned());
+    }
+
+    fn report_rereading(&self, detail: &str) {
+        self.seen.lock().rereadings.push(detail.to_owned());
     }
 
     async fn admit(&self, batch: Vec<Received>) -> Vec<Admission> {

@@ -24,6 +24,7 @@ pub(super) fn causes(source: &checked::Source, activity: &SourceActivity) -> Vec
     found.extend(activity.history.rejected.map(|period| rejected(name, period, is_rejecting(activity))));
     found.extend((activity.waiting_webhooks > 0).then(|| waiting(name, activity.waiting_webhooks)));
     found.extend(activity.gaps.as_ref().map(|gaps| gap(name, gaps)));
+    found.extend(activity.rereadings.as_ref().map(|rereadings| rereading(name, rereadings)));
     found.extend(activity.warning.as_ref().map(|warning| restricted(name, warning)));
     found.extend(activity.unmatched_paths().map(|(field, messages)| unmatched_path(name, field, messages)));
     found.extend(activity.refusals.as_ref().map(|refusals| refused(name, refusals)));
@@ -73,6 +74,16 @@ fn waiting(name: &str, webhooks: u64) -> Cause {
 fn gap(name: &str, gaps: &Recent<String>) -> Cause {
     let why = format!("{}; have the sender publish the missing messages again", gaps.last);
     Cause::new(CauseKind::SourceGap, summary(name, gaps, "gap"), why)
+}
+
+fn rereading(name: &str, rereadings: &Recent<String>) -> Cause {
+    let what = format!("Source {name} started again at the oldest message {} ago", words(rereadings.last_at.elapsed()));
+    let why = format!(
+        "{}. Messages that the inbox no longer has are stored and handled again. To skip them, pause the Source, and \
+         move its place at the broker",
+        rereadings.last
+    );
+    Cause::new(CauseKind::SourceRereading, what, why)
 }
 
 fn restricted(name: &str, warning: &str) -> Cause {

@@ -25,14 +25,20 @@ fn shared(one: &SourceConnector, other: &SourceConnector) -> Option<(&'static st
             let is_shared = have_common_server(&one.cluster.bootstrap_servers, &other.cluster.bootstrap_servers)
                 && one.settings.group_id == other.settings.group_id
                 && one.settings.topics.iter().any(|topic| other.settings.topics.contains(topic));
-            is_shared.then_some(("spec.kafka.groupId", "give each its own group"))
+            is_shared.then_some((
+                "spec.kafka.groupId",
+                "give each its own group (by default, a new one reads old records again)",
+            ))
         }
         (SourceConnector::Nats(one), SourceConnector::Nats(other)) => {
             let is_shared = have_common_server(&one.connection.servers, &other.connection.servers)
                 && one.connection.domain == other.connection.domain
                 && one.settings.stream == other.settings.stream
                 && one.settings.durable == other.settings.durable;
-            is_shared.then_some(("spec.nats.durable", "give each its own durable, unless their accounts differ"))
+            is_shared.then_some((
+                "spec.nats.durable",
+                "give each its own durable, unless their accounts differ (a new one reads old messages again)",
+            ))
         }
         (SourceConnector::RabbitMq(one), SourceConnector::RabbitMq(other)) => {
             let is_shared = one.connection.url == other.connection.url && one.settings.queue == other.settings.queue;

@@ -133,6 +133,8 @@ pub enum CauseKind {
     SourceLagging,
     /// A broker has deleted messages that a Source had not read.
     SourceGap,
+    /// A Source has started again at the beginning of a topic or stream that it had read.
+    SourceRereading,
     /// A setting at the broker keeps messages from a Source.
     SourceRestricted,
     /// A Destination is paused.

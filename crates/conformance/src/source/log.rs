@@ -77,6 +77,7 @@ pub async fn messages_deleted_during_a_stop_are_reported_once<H: LogHarness>() {
     harness.append(large(70..71)).await;
     read_up_to(&harness, &intake, 70).await.stop().await;
     assert_eq!(intake.gaps(), reported);
+    assert_eq!(intake.rereadings(), [""; 0]);
 }
 
 /// The source stays connected, and shows its lag meanwhile.

@@ -90,7 +90,7 @@ pub enum Refusal {
     Transform,
     /// 413 with the reason.
     TooLarge,
-    /// 503 with the reason. An expression ran out of time, perhaps because the worker is busy.
+    /// 503 with the reason. An expression ran out of time, or one for an attribute out of memory.
     TimedOut,
 }
 
@@ -122,6 +122,9 @@ pub trait Intake: Send + Sync + 'static {
 
     /// Reports that the broker no longer has the place where the source left off, so that messages may be missing.
     fn report_gap(&self, _detail: &str) {}
+
+    /// Reports that the source starts at the beginning of a topic or stream that it has read before.
+    fn report_rereading(&self, _detail: &str) {}
 
     /// Reports that a verified request with a body was taken for a handshake, so that it was not stored.
     fn report_handshake(&self) {}
@@ -155,6 +158,7 @@ pub struct BrokerBacklog {
 /// - A message that the client library cannot parse reaches the intake all the same, and so do its neighbours.
 /// - A failed store is given back as contract 6.7 says; nothing is acknowledged past it.
 /// - If the broker shows that it has deleted unread messages, the source calls [`Intake::report_gap`].
+/// - If it has lost its place and starts at the beginning again, it calls [`Intake::report_rereading`].
 /// - `run` ends only when `stop` resolves, whatever the broker does, and then within a few seconds.
 #[async_trait]
 pub trait Source: Send + Sync + 'static {

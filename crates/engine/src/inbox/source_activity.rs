@@ -90,6 +90,8 @@ pub struct SourceActivity {
     pub refusals: Option<Recent<RefusedWebhook>>,
     /// Reports of messages that the broker has deleted unread.
     pub gaps: Option<Recent<String>>,
+    /// Reports that the Source has started again at the beginning of a topic or stream.
+    pub rereadings: Option<Recent<String>>,
     /// Verified requests with a body that were answered as handshakes.
     pub handshakes: Option<Recent<()>>,
     paths: BTreeMap<&'static str, PathResult>,
@@ -140,6 +142,7 @@ impl SourceActivity {
         Recent::expire(&mut self.doubtful_repeats);
         Recent::expire(&mut self.refusals);
         Recent::expire(&mut self.gaps);
+        Recent::expire(&mut self.rereadings);
         Recent::expire(&mut self.handshakes);
         self.history.expire();
     }

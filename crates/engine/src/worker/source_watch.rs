@@ -85,6 +85,11 @@ impl Intake for WatchedIntake {
         self.intake.report_gap(detail);
     }
 
+    fn report_rereading(&self, detail: &str) {
+        self.activities.with(&self.name, |it| Recent::add(&mut it.rereadings, detail.to_owned()));
+        self.intake.report_rereading(detail);
+    }
+
     fn report_handshake(&self) {
         self.intake.report_handshake();
     }

@@ -298,6 +298,10 @@ impl<'w> Session<'w> {
                 Event::OffsetsLost(topic) => self.worker.intake.report_gap(&format!(
                     "topic {topic:?} was created again, or the offsets of the group were deleted; going on at the oldest record"
                 )),
+                Event::Rereading(topic) => self.worker.intake.report_rereading(&format!(
+                    "consumer group {:?} has no offsets in topic {topic:?}, and the Source has read a topic of that name before",
+                    self.worker.config.settings.group_id
+                )),
                 Event::Unpinned(reason) => {
                     let reason = format!("cannot find the latest offsets: {reason}");
                     return Some(End::Failed(self.because(reason)));

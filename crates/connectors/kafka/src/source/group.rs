@@ -22,7 +22,7 @@ use rdkafka::{
 };
 use tokio::runtime::Handle;
 
-use super::known_topics::KnownTopics;
+use super::known_topics::{KnownTopics, ReadBy};
 use crate::{
     client::log,
     config::{OffsetReset, SourceConfig},
@@ -51,6 +51,8 @@ pub(super) enum Event {
     Unpinned(String),
     /// The group had offsets in this topic, and has none now.
     OffsetsLost(String),
+    /// The group begins at the oldest record of this topic, which the source has read before.
+    Rereading(String),
     /// An error. The library keeps trying.
     Complaint(RDKafkaErrorCode, String),
 }
@@ -211,21 +213,29 @@ impl Group {
     ) -> Result<(), String> {
         let committed = committed_in(consumer, topic).map_err(|error| reason_of(&error))?;
         let has_offsets = uncommitted(&committed).len() < committed.count();
-        let has_lost_offsets = match &self.known {
-            Some(known) if !has_offsets => known.contains(topic)?,
-            _ => false,
+        let read_by = match &self.known {
+            Some(known) if !has_offsets => known.reader_of(topic)?,
+            _ => None,
         };
+        let has_lost_offsets = read_by == Some(ReadBy::ThisGroup);
         if has_lost_offsets {
-            // With `earliest` too the beginning is committed, so that the loss is reported once.
             self.push(Event::OffsetsLost(topic.to_owned()));
-        } else if self.reset == OffsetReset::Earliest {
+        }
+        // With `earliest` too the beginning is committed then, so that it is reported once.
+        let starts_again = has_lost_offsets || (read_by.is_some() && self.reset == OffsetReset::Earliest);
+        if !starts_again && self.reset == OffsetReset::Earliest {
             return Ok(());
         }
+        let mut has_records = false;
         for (_, partition) in uncommitted(&committed) {
             let (oldest, end) =
                 consumer.fetch_watermarks(topic, partition, ASK_MAX).map_err(|error| reason_of(&error))?;
-            let begin = if has_offsets || has_lost_offsets { oldest } else { end };
+            has_records |= oldest < end;
+            let begin = if has_offsets || starts_again { oldest } else { end };
             begins.add_partition_offset(topic, partition, Offset::Offset(begin)).map_err(|error| reason_of(&error))?;
+        }
+        if starts_again && has_records {
+            self.push(Event::Rereading(topic.to_owned()));
         }
         Ok(())
     }

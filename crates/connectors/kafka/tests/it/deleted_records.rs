@@ -1,4 +1,4 @@
-//! Offsets without a record: deleted by retention, or taken by the marker of a transaction.
+//! Offsets without a record: deleted by retention, or taken by the marker of a transaction. And groups without offsets.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,8 +8,11 @@ use queuebox_conformance::{
 };
 use queuebox_core::ports::Intake;
 use queuebox_kafka::{KafkaSource, OffsetReset};
-use queuebox_testkit::unique;
-use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use queuebox_testkit::{unique, with};
+use rdkafka::{
+    admin::{AdminClient, AdminOptions},
+    producer::{BaseProducer, BaseRecord, Producer},
+};
 
 use crate::support::{body, numbered, source, world};
 
@@ -96,4 +99,53 @@ async fn latest_reads_a_topic_that_was_created_again_from_its_start_but_not_an_a
     running.stop().await;
     assert_eq!(intake.stored(), (0..30).map(|n| body(0, n)).collect());
     assert!(intake.gaps()[0].contains(&topic));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_group_that_reads_a_known_topic_from_its_start_is_reported_once() {
+    let world = world().await;
+    let direct = world.direct();
+    let (topic, intake) = (direct.new_topic(1, &[]).await, FakeIntake::new());
+    let [first, second, third] = [(); 3].map(|()| unique("qb-"));
+    direct.produce(&topic, numbered(0, 0..3)).await;
+    for (group, reset, reports) in [
+        (&first, OffsetReset::Earliest, 0),
+        (&second, OffsetReset::Earliest, 1),
+        (&second, OffsetReset::Earliest, 1),
+        // As the guide advises, to skip the records.
+        (&third, OffsetReset::Latest, 1),
+    ] {
+        let config = with(source(world.cluster(), group, &[&topic], 100), |it| it.settings.auto_offset_reset = reset);
+        let running = Running::start(Arc::new(KafkaSource::new(config)), intake.clone());
+        running.is_up().await;
+        until("all is read", || async { (direct.committed(group, &topic).await == [Some(3)]).then_some(()) }).await;
+        until("the topic is known", || async { intake.position().await.unwrap() }).await;
+        running.stop().await;
+        assert_eq!((intake.rereadings().len(), intake.log().len()), (reports, 3 + 3 * reports));
+    }
+    assert!(intake.rereadings()[0].contains(&second) && intake.rereadings()[0].contains(&topic));
+    assert_eq!(intake.gaps(), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_has_lost_its_offsets_reports_that_it_reads_again() {
+    let world = world().await;
+    let direct = world.direct();
+    let (topic, group, intake) = (direct.new_topic(1, &[]).await, unique("qb-"), FakeIntake::new());
+    let config = source(world.cluster(), &group, &[&topic], 100);
+    let start = || Running::start(Arc::new(KafkaSource::new(config.clone())), intake.clone());
+    direct.produce(&topic, numbered(0, 0..3)).await;
+    let running = start();
+    until("the topic is known", || async { intake.position().await.unwrap() }).await;
+    running.stop().await;
+
+    let admin: AdminClient<_> = direct.config().create().unwrap();
+    until("the group is deleted", || async {
+        admin.delete_groups(&[&group], &AdminOptions::new()).await.ok()?.pop()?.ok()
+    })
+    .await;
+    let running = start();
+    let report = until("the report", || async { intake.rereadings().pop() }).await;
+    assert!(report.contains(&group) && report.contains(&topic), "{report}");
+    running.stop().await;
 }

@@ -249,6 +249,10 @@ impl Intake for SourceIntake {
         self.count(&InboxEvent::Gap { source: &self.config.name });
     }
 
+    fn report_rereading(&self, detail: &str) {
+        tracing::warn!(source = self.config.name, detail, "old messages may be stored again");
+    }
+
     fn report_handshake(&self) {
         self.count(&InboxEvent::Handshake { source: &self.config.name });
     }
