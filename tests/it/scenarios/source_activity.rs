@@ -127,3 +127,21 @@ async fn lag_gap_and_filter_of_a_durable_are_named_on_nats() {
         .await;
     world.finish().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renamed_durable_is_named_in_the_log_and_by_explain_on_nats() {
+    let line = Broker::shared(BrokerKind::Nats).await.line().await;
+    let world = World::on(Kind::Postgres).await.source("in", line.as_source());
+    let world = world.source("in", json!({ "consumption": "pull" }));
+    line.publish(&Message::numbered(0..3)).await;
+    let worker = world.start().await;
+    world.db.wait_states("inbox", &[("pending", 3)]).await;
+    worker.process.terminate(PATIENCE).await;
+
+    let world = world.source("in", json!({ "nats": { "durable": "renamed" } }));
+    let worker = world.start().await;
+    worker.process.wait_output("old messages may be stored again", PATIENCE).await;
+    said(&world, &worker, "explain", &["Source in started again at the oldest message", "durable \"renamed\""]).await;
+    assert_eq!(worker.get("/health/ready").await.status, 200);
+    world.finish().await;
+}

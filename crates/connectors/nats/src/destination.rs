@@ -26,6 +26,7 @@ use crate::{
     fault::{Error, classify},
     link::Link,
     look_up::{self, Found, NO_LEADER},
+    permission::Denied,
 };
 
 /// Time limit for asking whether the stream exists, after a publish got no acknowledgement.
@@ -79,7 +80,7 @@ impl NatsDestination {
                 let reason = match look_up::stream_of(link, subject, until).await {
                     Found::Stream(name) => format!("stream \"{name}\": {NO_LEADER}"),
                     Found::Unavailable(reason) => reason,
-                    Found::NoStream | Found::Forbidden => return None,
+                    Found::NoStream | Found::Forbidden(_) => return None,
                 };
                 Some(Error::NoLeader { subject: subject.clone(), reason })
             }
@@ -97,7 +98,10 @@ impl NatsDestination {
     async fn check(&self, demands_leader: bool) -> Result<Option<String>, Error> {
         let deadline = Instant::now() + CONNECT_TIMEOUT;
         let (link, fixed) = (self.link(Caller::Probe, deadline).await?, self.config.settings.subject.fixed());
-        if !self.config.settings.jetstream || (fixed.is_none() && !demands_leader) {
+        if !self.config.settings.jetstream {
+            return Ok(Some("core NATS confirms nothing, so the subject was not checked".to_owned()));
+        }
+        if fixed.is_none() && !demands_leader {
             return Ok(None);
         }
         let (subject, deadline) = (fixed.unwrap_or(">").to_owned(), Instant::now() + NO_RESPONDERS_LOOK_UP_MAX);
@@ -115,6 +119,11 @@ impl NatsDestination {
             // A leaf node without JetStream passes messages on to streams that it cannot look up.
             Found::Unavailable(reason) if !link.client.server_info().jetstream => return Ok(Some(reason)),
             Found::Unavailable(reason) if demands_leader => Some(reason),
+            Found::Forbidden(Denied::Subscribe) => return Err(Error::Deaf),
+            Found::Forbidden(denied) => return Ok(Some(format!("the stream was not checked: for that, {denied}"))),
+            _ if fixed.is_none() => {
+                return Ok(Some("the subject depends on the message, so it was not checked".to_owned()));
+            }
             _ => None,
         };
         problem.map_or(Ok(None), |reason| Err(Error::NoLeader { subject, reason }))
@@ -164,12 +173,32 @@ impl Destination for NatsDestination {
         self.check(true).await.map_err(|error| classify(&error))
     }
 
+    /// No error, because the subject may be imported from an account whose streams the user cannot look up.
+    async fn warning(&self) -> Option<String> {
+        let settings = &self.config.settings;
+        if !settings.jetstream || settings.subject.fixed().is_some() {
+            return None;
+        }
+        let (subjects, deadline) = (wildcard(&settings.subject), Instant::now() + NO_RESPONDERS_LOOK_UP_MAX);
+        let link = self.link(Caller::Probe, deadline).await.ok()?;
+        let Found::NoStream = look_up::stream_of(&link, &subjects, deadline).await else { return None };
+        let or_domain = if link.own_domain(&self.config.connection).is_some() { ", or set nats.domain" } else { "" };
+        Some(format!("no stream has a subject that matches \"{subjects}\"; create one{or_domain}"))
+    }
+
     async fn close(&self) {
         if let Some(link) = self.links.close() {
             let _ = timeout_at(Instant::now() + self.config.settings.timeout, link.context.wait_for_acks()).await;
             link.close().await;
         }
     }
+}
+
+/// Matches every subject that `address` can produce.
+fn wildcard(address: &Address) -> String {
+    let Address::Template(template) = address else { return ">".to_owned() };
+    let fixed_tokens = template.as_str().split('.').take_while(|token| !token.contains('{'));
+    fixed_tokens.chain([">"]).collect::<Vec<_>>().join(".")
 }
 
 /// The NATS form of a delivery.
@@ -292,7 +321,7 @@ impl Message {
                 Ok(Err(error)) => Err(self.not_acknowledged(link, &error, given)),
                 Err(_) => Err(self.too_late(link, given)),
             },
-            () = link.lost() => Err(self.lost("the connection was lost")),
+            () = link.lost() => Err(if link.is_deaf() { Error::Deaf } else { self.lost("the connection was lost") }),
         }
     }
 

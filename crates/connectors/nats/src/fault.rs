@@ -5,6 +5,8 @@ use std::time::Duration;
 use queuebox_connect::NoSession;
 use queuebox_core::{Class, Fault, FaultCode, redact::redact};
 
+use crate::permission::Denied;
+
 /// Every error of this connector. Messages name the server and the object, never a credential.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -95,6 +97,9 @@ pub enum Error {
         /// What the server reported.
         reason: String,
     },
+    /// The user may not receive responses, so the stream cannot confirm a message.
+    #[error("{}", Denied::Subscribe)]
+    Deaf,
     /// The stream refused the message.
     #[error("the stream of subject \"{subject}\" refused the message: {reason}")]
     Nacked {
@@ -152,14 +157,17 @@ pub fn classify(error: &Error) -> Fault {
         Error::NoStream { is_fixed: false, .. } => (Class::Transient, FaultCode::Other("no_stream"), false),
         Error::NoLeader { .. } => (Class::Transient, FaultCode::Other("no_leader"), true),
         Error::Forbidden { .. } => (Class::Transient, FaultCode::Other("forbidden"), false),
+        Error::Deaf => (Class::Ambiguous, FaultCode::Other("forbidden"), true),
         Error::Nacked { .. } => (Class::Transient, FaultCode::Other("nack"), true),
         Error::Uncarriable { .. } => (Class::Refused, FaultCode::Other("uncarriable"), false),
         Error::TooLarge { .. } => (Class::Refused, FaultCode::Other("too_large"), false),
         Error::Lost { .. } => (Class::Ambiguous, FaultCode::Other("connection_lost"), true),
         Error::NoAck { .. } => (Class::Ambiguous, FaultCode::Timeout, true),
     };
-    let is_outage =
-        matches!(error, Error::NoLeader { .. } | Error::NoAck { .. } | Error::Nacked { is_outage: true, .. });
+    let is_outage = matches!(
+        error,
+        Error::NoLeader { .. } | Error::NoAck { .. } | Error::Deaf | Error::Nacked { is_outage: true, .. }
+    );
     let fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
     if trips { fault.tripping() } else { fault }
 }
@@ -183,6 +191,7 @@ mod tests {
             (Error::NoStream { subject: s(), is_fixed: true }, Class::NotConnected, "no_stream", false),
             (Error::NoStream { subject: s(), is_fixed: false }, Class::Transient, "no_stream", false),
             (Error::Forbidden { subject: s(), reason: s() }, Class::Transient, "forbidden", false),
+            (Error::Deaf, Class::Ambiguous, "forbidden", true),
             (Error::NoLeader { subject: s(), reason: s() }, Class::Transient, "no_leader", true),
             (Error::Nacked { subject: s(), is_outage: true, reason: s() }, Class::Transient, "nack", true),
             (Error::Uncarriable { what: s(), reason: s() }, Class::Refused, "uncarriable", false),

@@ -21,6 +21,7 @@ pub mod fault;
 mod link;
 mod login;
 mod look_up;
+mod permission;
 mod source;
 
 pub use config::{ConnectionConfig, DestinationConfig, Login, SourceConfig};

@@ -17,15 +17,18 @@ use async_nats::{
     AuthError, Client, ConnectErrorKind, ConnectOptions, Event, ServerAddr, ServerError,
     jetstream::{Context, context::ContextBuilder},
 };
-use parking_lot::Mutex;
 use rand::seq::SliceRandom;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout, timeout_at},
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     config::{CONNECT_TIMEOUT, ConnectionConfig, PING_INTERVAL},
     fault::Error,
     login::Credentials,
+    permission::Denied,
 };
 
 /// Maximum number of publishes without acknowledgement in progress on one connection. More wait.
@@ -50,9 +53,8 @@ struct Shared {
     lost: CancellationToken,
     /// Whether the one login of this link is done.
     once: AtomicBool,
-    /// Forbidden subjects with the server's message. The server reports a forbidden publish separately from the
-    /// publish.
-    forbidden: Mutex<HashMap<String, String>>,
+    /// What the server has denied, with its message.
+    denials: watch::Sender<HashMap<Denied, String>>,
 }
 
 impl Link {
@@ -119,12 +121,32 @@ impl Link {
 
     /// The server's message, if it reported that publishing to this subject is forbidden. Returns it once.
     pub(crate) fn forbidden(&self, subject: &str) -> Option<String> {
-        self.shared.forbidden.lock().remove(subject)
+        let mut message = None;
+        self.shared.denials.send_modify(|denials| message = denials.remove(&Denied::Publish(subject.to_owned())));
+        message
     }
 
-    /// Whether the server has forbidden this request to the JetStream API, in any domain.
-    pub(crate) fn has_forbidden(&self, request: &str) -> bool {
-        self.shared.forbidden.lock().keys().any(|subject| subject.starts_with("$JS.") && subject.contains(request))
+    /// Whether the user may not receive responses.
+    pub(crate) fn is_deaf(&self) -> bool {
+        self.shared.denials.borrow().contains_key(&Denied::Subscribe)
+    }
+
+    /// Runs `work` until the link has had a denial that `matters`. A denied request would wait for its time-out.
+    pub(crate) async fn unless_denied<T>(
+        &self,
+        matters: impl Fn(&Denied) -> bool,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Denied> {
+        let mut denials = self.shared.denials.subscribe();
+        let denial = async {
+            let all = denials.wait_for(|all| all.keys().any(&matters)).await.ok()?;
+            all.keys().find(|it| matters(it)).cloned()
+        };
+        tokio::select! {
+            biased;
+            Some(denied) = denial => Err(denied),
+            result = work => Ok(result),
+        }
     }
 
     /// Writes what is still in the buffer.
@@ -138,28 +160,28 @@ impl Shared {
         match event {
             Event::Disconnected | Event::Closed => self.lost.cancel(),
             Event::ServerError(ServerError::Other(text)) => {
-                if let Some(subject) = forbidden_subject(text) {
-                    let mut forbidden = self.forbidden.lock();
-                    if forbidden.len() >= FORBIDDEN_MAX {
-                        forbidden.clear();
-                    }
-                    forbidden.insert(subject.to_owned(), text.clone());
+                if let Some(denied) = Denied::parse(text) {
+                    self.record(denied, text);
                 }
                 tracing::warn!(error = %text, "the NATS server reports an error");
             }
             _ => {}
         }
     }
-}
 
-/// `Permissions Violation for Publish to "subject"`.
-fn forbidden_subject(text: &str) -> Option<&str> {
-    let start = "permissions violation for publish to \"";
-    let (head, rest) = text.split_at_checked(start.len())?;
-    if !head.eq_ignore_ascii_case(start) {
-        return None;
+    fn record(&self, denied: Denied, message: &str) {
+        let is_deaf = denied == Denied::Subscribe;
+        self.denials.send_modify(|denials| {
+            if denials.len() >= FORBIDDEN_MAX {
+                denials.clear();
+            }
+            denials.insert(denied, message.to_owned());
+        });
+        // The client library subscribes to responses only once, so a later permission would not help this link.
+        if is_deaf {
+            self.lost.cancel();
+        }
     }
-    rest.split_once('"').map(|(subject, _)| subject)
 }
 
 /// Errors never contain the value, which may contain a password.
@@ -249,12 +271,5 @@ mod tests {
             let error = servers(bad).expect_err(bad);
             assert!(!format!("{error} {error:?}").contains("canary"), "{error}");
         }
-    }
-
-    #[test]
-    fn the_subject_of_a_forbidden_publish_is_read_from_the_servers_words() {
-        assert_eq!(forbidden_subject("Permissions Violation for Publish to \"a.b\""), Some("a.b"));
-        assert_eq!(forbidden_subject("permissions violation for publish to \"a.b\" using x"), Some("a.b"));
-        assert_eq!(forbidden_subject("Permissions Violation for Subscription to \"a.b\""), None);
     }
 }

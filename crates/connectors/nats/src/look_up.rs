@@ -4,7 +4,7 @@
 use async_nats::jetstream::{context::GetStreamByNameErrorKind, stream::ClusterInfo};
 use tokio::time::{Instant, timeout_at};
 
-use crate::link::Link;
+use crate::{link::Link, permission::Denied};
 
 pub(crate) const NO_LEADER: &str = "it has no leader; a majority of its replicas must be running";
 
@@ -14,19 +14,16 @@ pub(crate) enum Found {
     /// JetStream cannot tell, for this reason.
     Unavailable(String),
     /// The user may not ask.
-    Forbidden,
+    Forbidden(Denied),
 }
 
 pub(crate) async fn stream_of(link: &Link, subject: &str, deadline: Instant) -> Found {
-    const REQUEST: &str = "API.STREAM.NAMES";
-    if link.has_forbidden(REQUEST) {
-        return Found::Forbidden;
-    }
-    let reason = match timeout_at(deadline, link.context.stream_by_subject(subject)).await {
-        Ok(Ok(name)) => return Found::Stream(name),
-        Ok(Err(error)) if error.kind() == GetStreamByNameErrorKind::NotFound => return Found::NoStream,
-        _ if link.has_forbidden(REQUEST) => return Found::Forbidden,
-        Ok(Err(error)) => error.to_string(),
+    let asking = link.unless_denied(|it| it.stops("API.STREAM.NAMES"), link.context.stream_by_subject(subject));
+    let reason = match timeout_at(deadline, asking).await {
+        Ok(Err(denied)) => return Found::Forbidden(denied),
+        Ok(Ok(Ok(name))) => return Found::Stream(name),
+        Ok(Ok(Err(error))) if error.kind() == GetStreamByNameErrorKind::NotFound => return Found::NoStream,
+        Ok(Ok(Err(error))) => error.to_string(),
         Err(_) => "no response".to_owned(),
     };
     Found::Unavailable(format!("JetStream has no leader, or is off for this account ({reason})"))
@@ -34,10 +31,11 @@ pub(crate) async fn stream_of(link: &Link, subject: &str, deadline: Instant) -> 
 
 /// Why a stream that exists can store nothing, if that is known.
 pub(crate) async fn problem_of(link: &Link, stream: &str, deadline: Instant) -> Option<String> {
-    let reason = match timeout_at(deadline, link.context.get_stream(stream)).await {
-        Ok(Ok(found)) if !lacks_leader(found.cached_info().cluster.as_ref()) => return None,
-        _ if link.has_forbidden("API.STREAM.INFO") => return None,
-        Ok(Err(error)) => error.to_string(),
+    let asking = link.unless_denied(|it| it.stops("API.STREAM.INFO"), link.context.get_stream(stream));
+    let reason = match timeout_at(deadline, asking).await {
+        Ok(Err(_denied)) => return None,
+        Ok(Ok(Ok(found))) if !lacks_leader(found.cached_info().cluster.as_ref()) => return None,
+        Ok(Ok(Err(error))) => error.to_string(),
         _ => NO_LEADER.to_owned(),
     };
     Some(format!("stream \"{stream}\": {reason}"))

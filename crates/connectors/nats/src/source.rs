@@ -12,8 +12,10 @@
 //! than that are unacknowledged. Each pull ends by itself after [`PULL_WAIT`], so that a server that has forgotten it
 //! costs only seconds. A source with one reader has another loop, which is [`ordered`].
 
+mod durable;
 mod gaps;
 mod ordered;
+mod permissions;
 mod raw;
 mod recovery;
 
@@ -21,9 +23,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_nats::jetstream::{
     self, AckKind,
-    consumer::{AckPolicy, Consumer, DeliverPolicy, pull},
-    context::{ConsumerInfoErrorKind, GetStreamError, GetStreamErrorKind},
-    stream::Stream,
+    consumer::{Consumer, pull},
 };
 use async_trait::async_trait;
 use futures::{FutureExt, StreamExt, future::BoxFuture};
@@ -66,16 +66,13 @@ const LINGER: Duration = Duration::from_millis(1);
 /// See [`LINGER`].
 const LINGER_MAX: Duration = Duration::from_millis(5);
 
-/// Minimum `max_ack_pending` of a durable that is created here: the server's own default.
-const ACK_PENDING_MIN: usize = 1000;
-
 /// A JetStream stream as a source.
 pub struct NatsSource {
     config: SourceConfig,
     health: Health,
     /// The durable, while it is read.
     reading: Mutex<Option<Consumer<pull::Config>>>,
-    /// Names a filter of the durable that the manifest lacks.
+    /// Names a filter of the durable that the manifest lacks, or a permission that may be missing.
     warning: Mutex<Option<String>>,
 }
 
@@ -90,6 +87,8 @@ struct Attempts {
     unsearched_at: Option<u64>,
     /// Why the source is down until the ack floor has moved from there.
     stuck: Option<Error>,
+    /// The subject whose denial has ended the last connection.
+    denied: Option<String>,
 }
 
 /// Messages of one pull.
@@ -126,6 +125,22 @@ impl NatsSource {
         }
     }
 
+    /// Checks the stream, the durable and the permissions. Returns a remark if the durable is missing.
+    async fn check_all(&self) -> Result<Option<String>, Error> {
+        let link = Link::open(&self.config.connection, CONNECT_TIMEOUT).await?;
+        let looking_up = Box::pin(async { self.has_durable(&self.stream(&link).await?).await });
+        let exists = link.unless_denied(permissions::is_fatal, looking_up).await.map_err(|it| self.error(it))??;
+        if let Some(warning) = permissions::examine(&link, &self.config, exists).await.map_err(|it| self.error(it))? {
+            *self.warning.lock() = Some(warning);
+        }
+        let durable = &self.config.settings.durable;
+        Ok((!exists).then(|| {
+            format!(
+                "durable \"{durable}\" does not exist yet; a worker creates it, and reads the stream from its start"
+            )
+        }))
+    }
+
     /// Finds the durable. After a failed pull, also removes the messages that cannot be parsed.
     async fn prepare(
         &self,
@@ -138,6 +153,10 @@ impl NatsSource {
         let durable = consumer.cached_info();
         if lacks_leader(durable.cluster.as_ref()) {
             return Err(self.error(NO_LEADER));
+        }
+        if let Some(subject) = attempts.denied.take() {
+            // Otherwise the source would be up until it has a message to acknowledge.
+            permissions::try_subject(link, subject).await;
         }
         attempts.singly = 0;
         if !attempts.has_pulled || durable.num_ack_pending == 0 {
@@ -279,7 +298,8 @@ impl NatsSource {
         }
     }
 
-    /// Asks for `count` messages, or fewer if the `largest` of the last batch had many bytes.
+    /// Asks for `count` messages, or fewer if the `largest` of the last batch had many bytes. The server refuses a pull
+    /// that exceeds a limit of the durable.
     async fn pull(
         &self,
         consumer: &Consumer<pull::Config>,
@@ -287,7 +307,10 @@ impl NatsSource {
         largest: usize,
         wait: Duration,
     ) -> Result<Pull, End<Error>> {
-        let asked = count.min(PULL_BYTES / largest.max(1)).max(1);
+        let durable = &consumer.cached_info().config;
+        let max_batch = usize::try_from(durable.max_batch).ok().filter(|max| *max > 0).unwrap_or(usize::MAX);
+        let asked = count.min(max_batch).min(PULL_BYTES / largest.max(1)).max(1);
+        let wait = if durable.max_expires.is_zero() { wait } else { wait.min(durable.max_expires) };
         match timeout(CONNECT_TIMEOUT, consumer.batch().max_messages(asked).expires(wait).messages()).await {
             Ok(Ok(messages)) => Ok(Pull { messages, held: VecDeque::new(), end: None, asked, has_received: false }),
             Ok(Err(error)) => Err(self.failed(error)),
@@ -352,123 +375,6 @@ impl NatsSource {
         };
         Ok(admissions)
     }
-
-    /// Finds the durable, or creates it. The stream must exist.
-    async fn durable(&self, link: &Link) -> Result<Consumer<pull::Config>, Error> {
-        let stream = self.stream(link).await?;
-        if self.has_durable(&stream).await? {
-            stream.get_consumer(&self.config.settings.durable).await.map_err(|error| self.error(error))
-        } else {
-            self.make(&stream).await
-        }
-    }
-
-    async fn stream(&self, link: &Link) -> Result<Stream, Error> {
-        link.context.get_stream(&self.config.settings.stream).await.map_err(|error| self.no_stream(link, &error))
-    }
-
-    /// An error if the durable exists but is not suitable.
-    async fn has_durable(&self, stream: &Stream) -> Result<bool, Error> {
-        *self.warning.lock() = None;
-        match stream.consumer_info(&self.config.settings.durable).await {
-            Ok(info) => {
-                self.check(&info.config).map_err(|reason| self.error(reason))?;
-                self.warn_of_filter(stream, &info.config);
-                Ok(true)
-            }
-            Err(error) if error.kind() == ConsumerInfoErrorKind::NotFound => Ok(false),
-            Err(error) => Err(self.error(error)),
-        }
-    }
-
-    /// A durable keeps its filter when `filterSubject` is removed from the manifest.
-    fn warn_of_filter(&self, stream: &Stream, found: &jetstream::consumer::Config) {
-        if self.config.settings.filter_subject.is_some() || has_all_subjects(found, &stream.cached_info().config) {
-            return;
-        }
-        let warning = format!(
-            "durable \"{}\" delivers only {}, but the manifest has no filter; set nats.filterSubject, remove the filter \
-             from the durable, or choose a new nats.durable",
-            self.config.settings.durable,
-            filters(found).join(", ")
-        );
-        tracing::warn!(stream = self.config.settings.stream, "{warning}");
-        *self.warning.lock() = Some(warning);
-    }
-
-    fn no_stream(&self, link: &Link, error: &GetStreamError) -> Error {
-        match error.kind() {
-            GetStreamErrorKind::JetStream(refusal) if refusal.code() == 404 => {
-                match link.own_domain(&self.config.connection) {
-                    Some(domain) => self.error(format!(
-                        "the stream does not exist in JetStream domain \"{domain}\"; create it, or set nats.domain"
-                    )),
-                    None => self.error("the stream does not exist; create it"),
-                }
-            }
-            GetStreamErrorKind::Request if self.config.connection.settings.domain.is_some() => self.error(format!(
-                "no response from JetStream; check nats.domain and the leaf node's connection ({error})"
-            )),
-            GetStreamErrorKind::Request if link.client.server_info().jetstream => {
-                self.error(format!("no response from JetStream; it has no leader, or the user may not ask ({error})"))
-            }
-            GetStreamErrorKind::Request => {
-                self.error(format!("no response from JetStream; a source cannot read core NATS ({error})"))
-            }
-            _ => self.error(error),
-        }
-    }
-
-    fn check(&self, found: &jetstream::consumer::Config) -> Result<(), String> {
-        if found.deliver_subject.is_some() {
-            return Err("it is a push consumer; a pull consumer is needed".to_owned());
-        }
-        if found.ack_policy != AckPolicy::Explicit {
-            return Err(
-                "its ack policy is not explicit, so a message would count as handled before it is stored".to_owned()
-            );
-        }
-        if found.max_deliver > 0 {
-            return Err(format!(
-                "it drops a message after {} deliveries (max_deliver), and the database may be down for longer; set max_deliver to -1",
-                found.max_deliver
-            ));
-        }
-        if found.headers_only {
-            return Err("it delivers no bodies (headers_only); set headers_only to false".to_owned());
-        }
-        let Some(wanted) = &self.config.settings.filter_subject else { return Ok(()) };
-        let single = found.filter_subject == *wanted || found.filter_subjects == [wanted.clone()];
-        if single { Ok(()) } else { Err(format!("it has another filter than \"{wanted}\"")) }
-    }
-
-    /// Starts at the beginning of the stream. Messages that are already stored are recognized as duplicates.
-    async fn make(&self, stream: &Stream) -> Result<Consumer<pull::Config>, Error> {
-        let config = pull::Config {
-            durable_name: Some(self.config.settings.durable.clone()),
-            deliver_policy: DeliverPolicy::All,
-            ack_policy: AckPolicy::Explicit,
-            ack_wait: self.config.settings.ack_wait,
-            filter_subject: self.config.settings.filter_subject.clone().unwrap_or_default(),
-            max_ack_pending: i64::try_from(self.config.settings.batch_size.max(ACK_PENDING_MIN)).unwrap_or(i64::MAX),
-            ..pull::Config::default()
-        };
-        let made = stream.create_consumer_strict(config).await.map_err(|error| self.error(error))?;
-        tracing::info!(stream = %self.config.settings.stream, durable = %self.config.settings.durable, "created the durable consumer");
-        Ok(made)
-    }
-}
-
-/// The subjects to which a durable is limited.
-fn filters(durable: &jetstream::consumer::Config) -> Vec<&str> {
-    let all = durable.filter_subjects.iter().chain([&durable.filter_subject]);
-    all.map(String::as_str).filter(|filter| !matches!(*filter, "" | ">")).collect()
-}
-
-/// Whether the filters of a durable, if any, name every subject of its stream.
-fn has_all_subjects(durable: &jetstream::consumer::Config, stream: &jetstream::stream::Config) -> bool {
-    let (filters, subjects) = (filters(durable), &stream.subjects);
-    filters.is_empty() || (!subjects.is_empty() && subjects.iter().all(|subject| filters.contains(&subject.as_str())))
 }
 
 /// A third of the time after which the server would deliver a message again.
@@ -626,11 +532,18 @@ impl Receive for Receiver<'_> {
         attempts: &mut Attempts,
     ) -> End<Error> {
         let gaps = GapWatch::new(&self.0.config, &link, intake.as_ref());
-        let end = tokio::select! {
-            never = gaps.keep_checking() => match never {},
-            end = self.0.receive(&link, &gaps, intake, stop, backoff, attempts) => end,
-            () = link.lost() => self.0.failed("the connection was lost"),
+        let receiving = async {
+            tokio::select! {
+                never = gaps.keep_checking() => match never {},
+                end = self.0.receive(&link, &gaps, intake, stop, backoff, attempts) => end,
+                () = link.lost() => self.0.failed("the connection was lost"),
+            }
         };
+        let received = link.unless_denied(permissions::is_fatal, Box::pin(receiving)).await;
+        let end = received.unwrap_or_else(|denied| {
+            attempts.denied = permissions::used_while_up(&denied);
+            self.0.failed(denied)
+        });
         *self.0.reading.lock() = None;
         link.close().await;
         end
@@ -662,13 +575,7 @@ impl Source for NatsSource {
     }
 
     async fn examine(&self) -> Result<Option<String>, Fault> {
-        let examining = async {
-            let link = Link::open(&self.config.connection, CONNECT_TIMEOUT).await?;
-            self.has_durable(&self.stream(&link).await?).await
-        };
-        let exists = examining.await.map_err(|error| classify(&error))?;
-        Ok((!exists)
-            .then(|| format!("durable \"{}\" does not exist yet; a worker creates it", self.config.settings.durable)))
+        self.check_all().await.map_err(|error| classify(&error))
     }
 
     fn warning(&self) -> Option<String> {

@@ -5,19 +5,22 @@
 //! runs, so the intake saves the numbers to compare with.
 //!
 //! A durable with a filter passes sequences all the time. There, only a stream that begins after the durable's place shows
-//! a gap, and the server no longer knows the subjects of the deleted messages.
+//! a gap, and the server no longer knows the subjects of the deleted messages. The same holds for a mirror with a filter, which
+//! leaves out the sequences of other subjects.
+//!
+//! The saved numbers also show the opposite: that a new durable has replaced the one with which the stream was read.
 
 use std::{convert::Infallible, time::Duration};
 
 use async_nats::jetstream::{
-    consumer,
+    consumer::{self, DeliverPolicy},
     stream::{self, RetentionPolicy},
 };
 use queuebox_core::ports::Intake;
 use serde_json::json;
 use tokio::{sync::Mutex, time::sleep};
 
-use super::has_all_subjects;
+use super::durable::has_all_subjects;
 use crate::{config::SourceConfig, link::Link};
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -41,10 +44,12 @@ impl Progress {
     fn of(stream: &stream::Info, durable: &consumer::Info) -> Self {
         // Such a stream replaces messages by newer ones on purpose.
         let is_compacted = stream.config.max_messages_per_subject > 0 || stream.config.allow_rollup;
+        let mut mirror = stream.config.mirror.iter();
+        let is_filtered = mirror.any(|it| it.filter_subject.is_some() || !it.subject_transforms.is_empty());
         Self {
             stream: stream.config.name.chars().take(100).collect(),
             created_us: microseconds(durable.created.unix_timestamp_nanos()),
-            delivers_all: has_all_subjects(&durable.config, &stream.config) && !is_compacted,
+            delivers_all: has_all_subjects(&durable.config, &stream.config) && !is_compacted && !is_filtered,
             passed: durable.delivered.stream_sequence.max(last_deleted(stream)),
             deliveries: durable.delivered.consumer_sequence,
         }
@@ -114,6 +119,12 @@ impl<'a> GapWatch<'a> {
         if let Some(gap) = &gap {
             self.intake.report_gap(&format!("stream \"{}\" {gap}", self.config.settings.stream));
         }
+        if before.as_ref().is_some_and(|before| starts_again(before, stream.cached_info(), &durable)) {
+            self.intake.report_rereading(&format!(
+                "durable \"{}\" is new and begins at the first message of stream \"{}\", which an earlier durable has read",
+                durable.name, durable.stream_name
+            ));
+        }
         *last = Some(now.clone());
         let is_as_before =
             before.is_some_and(|it| it.is_comparable(&now) && (!now.delivers_all || it.skipped() == now.skipped()));
@@ -156,6 +167,19 @@ fn find_gap(
         // What was deleted before a new durable began is no loss.
         _ => gap_at_front(0, stream, durable).filter(|_| now.deliveries > 0),
     }
+}
+
+/// Whether `durable` has replaced that of `before`, and delivers messages that the stream already had in that one's time.
+fn starts_again(before: &Progress, stream: &stream::Info, durable: &consumer::Info) -> bool {
+    let now = Progress::of(stream, durable);
+    let is_same_stream =
+        before.stream == now.stream && microseconds(stream.created.unix_timestamp_nanos()) <= before.created_us;
+    // A work queue deletes what is read.
+    let has_old_messages = stream.config.retention != RetentionPolicy::WorkQueue
+        && stream.state.messages > 0
+        && stream.state.first_timestamp < durable.created;
+    let is_new = before.created_us < now.created_us;
+    is_same_stream && is_new && has_old_messages && durable.config.deliver_policy == DeliverPolicy::All
 }
 
 /// Finds deleted sequences after the place of the durable, and after those that are `known` already.

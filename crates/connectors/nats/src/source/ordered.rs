@@ -23,7 +23,9 @@ use queuebox_core::{
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{ACK_PENDING_MIN, Attempts, NatsSource, PULL_BYTES, PULL_WAIT, progress_period, recovery::ack_subject};
+use super::{
+    Attempts, NatsSource, PULL_BYTES, PULL_WAIT, durable::ACK_PENDING_MIN, progress_period, recovery::ack_subject,
+};
 use crate::{fault::Error, link::Link};
 
 /// How long a pull waits while messages are missing or held.

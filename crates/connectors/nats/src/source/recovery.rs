@@ -35,7 +35,7 @@ pub(super) enum Found {
 /// # Errors
 /// A message could not be stored, or the connection failed.
 pub(super) async fn search(link: &Link, durable: &Info, intake: &dyn Intake) -> Result<Found, String> {
-    let filters = super::filters(&durable.config);
+    let filters = super::durable::filters(&durable.config);
     let subjects = if let [only] = filters[..] { only } else { ">" };
     let (mut neighbours, mut found) = (Vec::new(), Found::Nothing);
     let mut next = durable.ack_floor.stream_sequence + 1;

@@ -60,3 +60,14 @@ async fn a_missing_stream_costs_no_attempt_although_a_subscriber_listens() {
     .await;
     assert_eq!(fault.class, Class::NotConnected);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_subject_with_placeholders_is_not_called_checked_and_needs_some_stream() {
+    let server = support::server().await;
+    let name = server.prefix();
+    let destination = NatsDestination::new(support::destination(server.port(), &format!("{name}.x{{{{ topic }}}}.y")));
+    assert!(destination.warning().await.unwrap().contains(&format!("\"{name}.>\"; create one")));
+    Direct::connect(&server.url()).await.make_stream(&name).await;
+    assert_eq!(destination.warning().await, None);
+    assert!(destination.examine().await.unwrap().unwrap().contains("not checked"));
+}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_nats::{
     HeaderMap,
-    jetstream::stream::{Config, RetentionPolicy},
+    jetstream::stream::{self, Config, RetentionPolicy},
 };
 use queuebox_conformance::source::{FakeIntake, Running, until};
 use queuebox_core::ports::Source;
@@ -68,4 +68,30 @@ async fn filter_that_only_the_durable_has_is_a_warning() {
     let without = source(None);
     without.examine().await.unwrap();
     assert!(without.warning().unwrap().contains(&filter));
+}
+
+#[tokio::test]
+async fn sequences_that_a_filtered_mirror_leaves_out_are_no_gap() {
+    let server = support::server().await;
+    let (origin, name, direct) = (server.prefix(), server.prefix(), Direct::connect(&server.url()).await);
+    direct.make_stream(&origin).await;
+    let mirror =
+        stream::Source { name: origin.clone(), filter_subject: Some(format!("{origin}.own")), ..<_>::default() };
+    direct.context.create_stream(Config { name: name.clone(), mirror: Some(mirror), ..<_>::default() }).await.unwrap();
+    let intake = FakeIntake::new();
+    for round in 1..=3 {
+        for subject in ["own", "other"] {
+            direct.publish(&format!("{origin}.{subject}"), HeaderMap::new(), round.to_string().into_bytes()).await;
+        }
+        // Each start looks for a gap.
+        let running = Running::start(Arc::new(NatsSource::new(support::source(server.port(), &name))), intake.clone());
+        intake.stores(round).await;
+        running.stop().await;
+        let mirror = direct.context.get_stream(&name).await.unwrap();
+        until("the last pull has ended", || async {
+            (mirror.consumer_info("d").await.ok()?.num_waiting == 0).then_some(())
+        })
+        .await;
+    }
+    assert_eq!(intake.gaps(), [""; 0]);
 }
