@@ -3,13 +3,13 @@
 //!
 //! Invariants:
 //! - The first origin that gives a value wins, in the order of the table for the kind of source.
+//! - An expression that is ended for lack of time or memory may have had a value, so its message is not stored as usual.
 //! - Values come from the original body and headers, never from what a transform made of them.
 //! - Nothing is cut or changed to fit: a value that does not fit is an error of the message.
 
 use std::{collections::HashMap, ops::Range, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use bytes::Bytes;
 use parking_lot::Mutex;
 use queuebox_core::{headers, ports::Received, settings::RepeatRule};
 use sha2::{Digest as _, Sha256};
@@ -50,6 +50,8 @@ pub(crate) struct Attributes {
     pub(crate) key_origin: KeyOrigin,
     /// Why the expression for the key gave no value.
     pub(crate) key_error: Option<EvaluationError>,
+    /// The field and the error of an expression that was ended before it had a result.
+    pub(crate) unfinished: Option<String>,
     pub(crate) aggregate_id: Option<String>,
     pub(crate) event_type: Option<String>,
     pub(crate) published_at_us: Option<i64>,
@@ -149,9 +151,10 @@ impl Reader {
         let header = |origins: &Origins| header(received, origins);
         let header_first = !config.kind.is_broker();
 
+        let mut unfinished = None;
         let before_path = match (header(&config.idempotency_key), &config.idempotency_key.expression) {
             (None, Some(expression)) => {
-                self.by_expression(config, &received.body, "idempotencyKeyExpression", expression).await
+                self.by_expression(config, received, "idempotencyKeyExpression", expression, &mut unfinished).await
             }
             (in_header, _) => Ok(in_header),
         };
@@ -166,19 +169,23 @@ impl Reader {
         let aggregate_id = match header(&config.aggregate_id).filter(|_| header_first) {
             Some(value) => Some(value),
             None => {
-                self.expression_or(config, received, "aggregateIdExpression", &config.aggregate_id, aggregate).await
+                self.expression_value(config, received, "aggregateIdExpression", &config.aggregate_id, &mut unfinished)
+                    .await
             }
         };
-        let aggregate_id = whole_aggregate_id(config, received, aggregate_id);
+        let aggregate_id = whole_aggregate_id(config, received, aggregate_id.or(aggregate));
 
         let event_type = match header(&config.event_type).filter(|_| header_first) {
             Some(value) => Some(value),
-            None => self.expression_or(config, received, "eventTypeExpression", &config.event_type, event).await,
+            None => {
+                self.expression_value(config, received, "eventTypeExpression", &config.event_type, &mut unfinished)
+                    .await
+            }
         };
-        let event_type = event_type.or_else(|| header(&config.event_type));
+        let event_type = event_type.or(event).or_else(|| header(&config.event_type));
 
         let published_at_us = self.published_at_us(config, received, time);
-        Ok(Attributes { idempotency_key, key_origin, key_error, aggregate_id, event_type, published_at_us })
+        Ok(Attributes { idempotency_key, key_origin, key_error, unfinished, aggregate_id, event_type, published_at_us })
     }
 
     /// The key of a message and its origin. `found` is the key in its header or body.
@@ -231,6 +238,7 @@ impl Reader {
             idempotency_key,
             key_origin,
             key_error: None,
+            unfinished: None,
             aggregate_id: whole_aggregate_id(config, received, None),
             event_type: header(received, &config.event_type),
             published_at_us: None,
@@ -245,34 +253,38 @@ impl Reader {
         }
     }
 
-    async fn expression_or(
+    /// The value of the expression of `origins`, if they have one and it finds one.
+    async fn expression_value(
         &self,
         config: &SourceConfig,
         received: &Received,
         field: &'static str,
         origins: &Origins,
-        at_path: Option<String>,
+        unfinished: &mut Option<String>,
     ) -> Option<String> {
-        let by_expression = match &origins.expression {
-            Some(expression) => self.by_expression(config, &received.body, field, expression).await.ok().flatten(),
-            None => None,
-        };
-        by_expression.or(at_path)
+        self.by_expression(config, received, field, origins.expression.as_ref()?, unfinished).await.ok().flatten()
     }
 
-    /// Evaluates an expression, and logs a warning if it fails.
+    /// Evaluates an expression, and logs a warning if it fails. If it does not finish, it says so in `unfinished` instead.
     async fn by_expression(
         &self,
         config: &SourceConfig,
-        body: &Bytes,
+        received: &Received,
         field: &'static str,
         expression: &Expression,
+        unfinished: &mut Option<String>,
     ) -> Result<Option<String>, EvaluationError> {
         let bounds = Bounds { json: config.limits.json, ..config.expression_bounds };
-        let result = expression.attribute(body.clone(), bounds).await;
+        let result = expression.attribute(received.body.clone(), bounds).await;
         self.report(config, field, matches!(result, Ok(Some(_))));
-        if let Some(error) = result.as_ref().err().filter(|_| self.warnings.may(field)) {
-            tracing::warn!(source = config.name, field, %error, "expression failed, trying the next one");
+        match &result {
+            Err(error) if error.is_unfinished() => {
+                unfinished.get_or_insert_with(|| format!("{field}: {error}"));
+            }
+            Err(error) if self.warnings.may(field) => {
+                tracing::warn!(source = config.name, field, %error, "expression failed, trying the next one");
+            }
+            _ => {}
         }
         result
     }

@@ -15,3 +15,4 @@ mod poison;
 mod properties;
 mod relay;
 mod retention;
+mod unfinished_expressions;

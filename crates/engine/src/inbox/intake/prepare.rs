@@ -117,16 +117,10 @@ impl SourceIntake {
 
     pub(super) async fn with_attributes(&self, received: &Received, mut attributes: Attributes) -> Prepared {
         let config = self.config();
-        let Some(key) = attributes.idempotency_key.take() else {
-            return match attributes.key_error.filter(|error| error.is_too_slow()) {
-                Some(error) => self.refuse(
-                    Refusal::TimedOut,
-                    Rejection::ExtractionFailed,
-                    format!("idempotencyKeyExpression: {error}"),
-                ),
-                None => self.bad_attribute(no_key(config)),
-            };
-        };
+        if let Some(reason) = attributes.unfinished.take() {
+            return self.unfinished(received, attributes, reason);
+        }
+        let Some(key) = attributes.idempotency_key.take() else { return self.bad_attribute(no_key(config)) };
         let bad_key = first_problem(config, &key, &attributes);
         if let Some(problem) = bad_key {
             if !config.kind.is_broker() {
@@ -152,6 +146,17 @@ impl SourceIntake {
             }
             Staged::Failed(error) | Staged::Dead(error) => dead(candidate, DeadCode::Rejected, &error.to_string()),
         }
+    }
+
+    /// Refuses a webhook whose attributes are in doubt, or makes a dead letter of such a broker message.
+    fn unfinished(&self, received: &Received, attributes: Attributes, reason: String) -> Prepared {
+        let config = self.config();
+        if !config.kind.is_broker() {
+            return self.refuse(Refusal::TimedOut, Rejection::ExtractionFailed, reason);
+        }
+        let attributes = Attributes { key_origin: KeyOrigin::Trusted, ..fitting(config, attributes) };
+        let candidate = self.row(received, unread_key(config, received), attributes, received.body.clone());
+        dead(candidate, DeadCode::Rejected, &reason)
     }
 
     fn unusable(&self, received: Received, problem: &Unusable) -> Prepared {

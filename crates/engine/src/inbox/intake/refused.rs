@@ -69,7 +69,7 @@ impl SourceIntake {
 
     fn dead_letter_of(&self, request: &Received, attributes: Attributes, kind: Refusal, reason: &str) -> Candidate {
         let error = redact(&match &attributes.key_error {
-            Some(error) if !error.is_too_slow() => format!("{reason} (idempotencyKeyExpression failed: {error})"),
+            Some(error) if !error.is_unfinished() => format!("{reason} (idempotencyKeyExpression failed: {error})"),
             _ => reason.to_owned(),
         });
         // Two events may have the same body, and differ in the header with their key.
