@@ -11,6 +11,7 @@ mod idle_pull_subscription;
 mod login;
 mod max_payload;
 mod missed_messages;
+mod odd_headers;
 mod passwords;
 mod permissions;
 mod refusals;
