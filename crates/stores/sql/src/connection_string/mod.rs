@@ -151,10 +151,8 @@ impl Scheme {
     }
 
     fn read_pairs(&self, text: &str) -> Result<ConnectionString, UrlError> {
-        if text
-            .split_once('=')
-            .is_some_and(|(_, value)| value.split([' ', ';']).next().is_some_and(|it| it.contains("://")))
-        {
+        let first = text.split_once('=').filter(|(name, _)| !is_password(&normalized(name)));
+        if first.is_some_and(|(_, value)| value.split([' ', ';']).next().is_some_and(|it| it.contains("://"))) {
             return Err(UrlError::Syntax("remove the name and the = before the URL"));
         }
         let (mut server, mut username, mut password, mut others) = (None, String::new(), None, Vec::new());

@@ -7,12 +7,9 @@ const OPEN_QUOTE: UrlError = UrlError::Syntax("a quote is not closed");
 
 /// Names and values, in order.
 pub(super) fn split(text: &str) -> Result<Vec<(String, String)>, UrlError> {
-    // Only libpq has a second pair before the first semicolon.
-    let first_value =
-        text.split(';').next().and_then(|pair| pair.split_once('=')).map_or("", |(_, value)| value.trim());
-    let is_libpq = first_value.split_once(char::is_whitespace).is_some_and(|(_, rest)| rest.contains('='));
     // Braces are quotes for ODBC, but a part of the value for ADO.NET.
     let is_odbc = text.split(';').any(|pair| super::normalized(pair).starts_with("driver="));
+    let is_libpq = is_libpq(text, is_odbc);
     let (mut pairs, mut rest) = (Vec::new(), text);
     loop {
         rest = rest.trim_start_matches(|it: char| it.is_whitespace() || it == ';');
@@ -33,6 +30,23 @@ pub(super) fn split(text: &str) -> Result<Vec<(String, String)>, UrlError> {
         pairs.push((name.to_owned(), value));
         rest = next;
     }
+}
+
+/// Only libpq has a second pair before the first semicolon. Neither counts inside the quotes of the first value.
+fn is_libpq(text: &str, is_odbc: bool) -> bool {
+    let has_second_pair = |text: &str| {
+        let before_semicolon = text.split(';').next().unwrap_or_default();
+        before_semicolon.split_once(char::is_whitespace).is_some_and(|(_, rest)| rest.contains('='))
+    };
+    let first = text.split_once('=').map_or("", |(_, value)| value.trim_start());
+    if first.starts_with('\'')
+        && libpq_value(first).is_ok_and(|(_, rest)| rest.starts_with(char::is_whitespace) && has_second_pair(rest))
+    {
+        return true;
+    }
+    let is_quoted_for_ado_net = first.starts_with(['"', '\'', '{'])
+        && ado_net_value(first, is_odbc).is_ok_and(|(_, rest)| rest.trim_start().starts_with(';'));
+    !is_quoted_for_ado_net && has_second_pair(first)
 }
 
 /// Up to white space, or in single quotes. A backslash escapes the next character.
@@ -86,6 +100,9 @@ mod tests {
             ("password='' host=h", ""),
             ("Host=h;Password=a b=c;", "a b=c"),
             ("Password=YQ==;Host=h", "YQ=="),
+            ("password='a;b' host=h", "a;b"),
+            (r#"password="a" host=h"#, r#""a""#),
+            (r#"Password="a b=c";Host=h"#, "a b=c"),
             (r#"Host=h; Password = "a;""b" ;Port=1"#, "a;\"b"),
             (r"Host=h;Password='a''\'", r"a'\"),
             ("Server=h;Password={a}", "{a}"),
