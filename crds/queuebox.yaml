@@ -3813,7 +3813,9 @@ spec:
                 maxItems: 256
                 type: array
               service:
-                description: The Service that receives webhooks. It exists if the Relay has an http Source.
+                description: |-
+                  The Service that receives webhooks. It is created for the first http Source. While this field is set, it stays
+                  after the last one is deleted.
                 x-kubernetes-validations:
                 - message: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer
                   rule: "!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || (has(self.type) && self.type == 'LoadBalancer')"
@@ -6989,6 +6991,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
+    - jsonPath: .status.url
+      name: URL
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -9979,6 +9984,10 @@ spec:
                 maxLength: 2048
               type:
                 description: "Type: http, rabbitmq, kafka, nats, sqs or pubsub."
+                type: string
+                maxLength: 2048
+              url:
+                description: Address at which an http Source receives webhooks inside the cluster.
                 type: string
                 maxLength: 2048
             default:

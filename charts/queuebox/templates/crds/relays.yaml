@@ -3817,7 +3817,9 @@ spec:
                 maxItems: 256
                 type: array
               service:
-                description: The Service that receives webhooks. It exists if the Relay has an http Source.
+                description: |-
+                  The Service that receives webhooks. It is created for the first http Source. While this field is set, it stays
+                  after the last one is deleted.
                 x-kubernetes-validations:
                 - message: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer
                   rule: "!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || (has(self.type) && self.type == 'LoadBalancer')"

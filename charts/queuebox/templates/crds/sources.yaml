@@ -34,6 +34,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
+    - jsonPath: .status.url
+      name: URL
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -3024,6 +3027,10 @@ spec:
                 maxLength: 2048
               type:
                 description: "Type: http, rabbitmq, kafka, nats, sqs or pubsub."
+                type: string
+                maxLength: 2048
+              url:
+                description: Address at which an http Source receives webhooks inside the cluster.
                 type: string
                 maxLength: 2048
             default:

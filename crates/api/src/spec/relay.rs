@@ -70,7 +70,8 @@ pub struct RelaySpec {
     pub disruption: Option<DisruptionSpec>,
     /// The NetworkPolicy of the worker pods.
     pub network_policy: Option<NetworkPolicySpec>,
-    /// The Service that receives webhooks. It exists if the Relay has an http Source.
+    /// The Service that receives webhooks. It is created for the first http Source. While this field is set, it stays
+    /// after the last one is deleted.
     pub service: Option<ServiceSpec>,
     /// Settings of the worker pods, such as image and resources.
     pub pod: Option<PodSpec>,

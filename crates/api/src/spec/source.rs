@@ -36,6 +36,7 @@ use crate::{
     printcolumn(name = "Relay", type_ = "string", json_path = ".spec.relayRef.name"),
     printcolumn(name = "Consumption", type_ = "string", json_path = ".status.consumption"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
+    printcolumn(name = "URL", type_ = "string", json_path = ".status.url"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.summary")
 )]

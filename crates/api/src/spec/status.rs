@@ -28,6 +28,8 @@ pub struct SourceStatus {
     pub kind: Option<String>,
     /// push or pull.
     pub consumption: Option<String>,
+    /// Address at which an http Source receives webhooks inside the cluster.
+    pub url: Option<String>,
 }
 
 /// Status of a Destination.

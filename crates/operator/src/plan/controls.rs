@@ -29,7 +29,7 @@ pub struct Controls {
     pub network_policy: NetworkPolicySpec,
     /// Of a Relay.
     #[serde(deserialize_with = "or_default")]
-    pub service: ServiceSpec,
+    pub service: Option<ServiceSpec>,
     /// Of a Relay.
     #[serde(deserialize_with = "or_default")]
     pub strategy: StrategySpec,

@@ -225,7 +225,18 @@ fn objects(
     let configuration = &*configured(settings);
     let pod = workload::pod(settings, &configuration.relay.pod);
     let has_other_tables = view.has_other_tables(now);
-    let wanted = Workload { seen, configuration, pod, replicas, settings, deployment, has_other_tables, choice: None };
+    let has_data_service = written.has_data_service(seen);
+    let wanted = Workload {
+        seen,
+        configuration,
+        pod,
+        replicas,
+        settings,
+        deployment,
+        has_data_service,
+        has_other_tables,
+        choice: None,
+    };
     let choice = upgrade::choose(view, &wanted, written, timers, now);
 
     let settings = &choice.release.within(settings);

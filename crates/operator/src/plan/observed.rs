@@ -59,6 +59,12 @@ impl Observed {
         self.owned.get(&kind).map(Vec::as_slice).unwrap_or_default()
     }
 
+    /// Whether a Relay has its Service for webhooks, and nobody has deleted that.
+    pub(super) fn has_data_service(&self, relay: &ObjectView) -> bool {
+        let name = names::workload(relay.name());
+        self.owned(Owned::Service).iter().any(|it| it.name() == name && it.is_of(relay) && !it.is_deleting())
+    }
+
     /// The Deployment of a Relay.
     pub fn deployment(&self, relay: &ObjectView) -> Option<&ObjectView> {
         let name = names::workload(relay.name());

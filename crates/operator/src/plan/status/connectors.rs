@@ -17,6 +17,7 @@ use crate::plan::{
     conditions::{Conditions, State, find},
     group::{Key, Outcome},
     health::Health,
+    names,
     object_view::ObjectView,
     reason,
     rollout::{Rollout, Step},
@@ -139,5 +140,15 @@ pub fn source(
         conditions: Some(conditions.list()),
         kind: SourceConnector::kind_in(seen.spec()).map(str::to_owned),
         consumption: Some(consumption.to_owned()),
+        url: view.and_then(|view| webhook_url(seen, view)),
     }
+}
+
+/// The address of an HTTP Source in the workers' configuration, which leaves out a change that was refused.
+fn webhook_url(seen: &ObjectView, view: &RelayView<'_>) -> Option<String> {
+    let relay = view.checked()?;
+    let source = relay.sources.iter().find(|it| it.name == seen.name())?;
+    let SourceConnector::Http(http) = &source.connector else { return None };
+    let host = format!("{}.{}.svc", names::workload(view.seen.name()), seen.namespace());
+    Some(format!("http://{host}:{}{}{}", relay.http.port, relay.inbox.base_path, http.settings.path))
 }

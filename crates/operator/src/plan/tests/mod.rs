@@ -6,6 +6,7 @@ mod outages;
 mod scaling;
 mod stricter_checks;
 mod upgrades;
+mod webhooks;
 
 use std::time::Duration;
 
@@ -255,6 +256,7 @@ fn fields_of_a_later_kubernetes_reach_the_pods() {
         replicas: 1,
         settings: &settings,
         deployment: None,
+        has_data_service: false,
         has_other_tables: false,
         choice: None,
     };

@@ -115,6 +115,8 @@ pub struct Workload<'a> {
     pub settings: &'a Settings,
     /// The current Deployment.
     pub deployment: Option<&'a DeploymentView<'a>>,
+    /// Whether the Service for webhooks exists.
+    pub has_data_service: bool,
     /// Whether its rollout is blocked because the old workers use other tables.
     pub has_other_tables: bool,
     /// What the upgrade allows. `None` while that is being decided.
@@ -134,8 +136,10 @@ impl Workload<'_> {
             objects.push(self.service_account());
         }
         objects.push(self.management_service());
-        if self.relay().sources.iter().any(|source| source.connector.kind() == "http") {
-            objects.push(self.data_service(&controls.service));
+        let has_webhooks = self.relay().sources.iter().any(|source| source.connector.kind() == "http");
+        // A load balancer that is created again gets another address.
+        if has_webhooks || (self.has_data_service && controls.service.is_some()) {
+            objects.push(self.data_service(&controls.service.unwrap_or_default()));
         }
         // These two follow the current Relay, because they are not part of the workers' configuration.
         if controls.disruption.enabled != Some(false) {
