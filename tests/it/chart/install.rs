@@ -160,7 +160,7 @@ async fn files_of_deploy_are_accepted_by_the_api_server() {
     assert_eq!(apply_relay(&server, "probe", json!({})).await["spec"]["replicas"], 2);
     assert_eq!(apply_relay(&server, "own", json!({"replicas": 1})).await["spec"]["replicas"], 1);
     let mut files = vec!["deploy/autoscaling/hpa.yaml".to_owned(), "deploy/ingress/ingress.yaml".to_owned()];
-    files.push("deploy/network-policy/default-deny.yaml".to_owned());
+    files.extend(["deploy/network-policy/default-deny.yaml", "deploy/demo.yaml"].map(str::to_owned));
     let examples = std::fs::read_dir(testkit::workspace_root().join("deploy/examples")).unwrap();
     for entry in examples {
         let name = entry.unwrap().file_name().into_string().unwrap();

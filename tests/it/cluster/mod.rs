@@ -18,3 +18,4 @@ mod renaming;
 mod rollouts;
 mod stalled;
 mod team;
+mod terminal;

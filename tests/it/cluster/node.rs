@@ -95,6 +95,14 @@ impl Node {
         self.cluster(&["load", &archive_name], &[]).await;
     }
 
+    /// Loads an image with PostgreSQL and Python under these names, because the node reaches no registry.
+    pub async fn load_stand_in(&self, names: &[&str]) {
+        let archive = tempfile::NamedTempFile::new_in(&self.folder).unwrap();
+        let archive = archive.path().to_str().unwrap();
+        self.cluster(&[&["stand-in", archive], names].concat(), &[]).await;
+        self.cluster(&["load", archive], &[]).await;
+    }
+
     async fn cluster(&self, arguments: &[&str], environment: &[(&str, &std::ffi::OsStr)]) {
         let mut command = std::process::Command::new(testkit::workspace_root().join("tests/cluster/cluster"));
         command.env("CLUSTER_DIR", &self.folder).args(arguments).envs(environment.iter().copied());
