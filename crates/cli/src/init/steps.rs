@@ -41,8 +41,9 @@ pub fn of(choices: &Choices) -> Vec<Step> {
         Target::Cluster => {
             steps.push(start_in_cluster(choices));
             steps.extend(prepare_database(choices));
-            let wait = format!("kubectl wait relay/{} --for=condition=Ready --timeout=2m", choices.name);
-            steps.push(Step::new("Wait for the workers:", [wait]));
+            // The Relay alone is still ready right after a change of a Source or Destination.
+            let wait = format!("kubectl wait -f {} --for=condition=Ready --timeout=2m", choices.file());
+            steps.push(Step::new("Wait for the workers, also after each later change:", [wait]));
         }
     }
     steps.push(first_message(choices));
