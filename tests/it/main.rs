@@ -28,6 +28,8 @@ mod examples;
 mod first_message;
 #[cfg(feature = "all")]
 mod guide_sql;
+#[cfg(feature = "all")]
+mod recipes;
 mod scenarios;
 mod support;
 #[cfg(feature = "all")]
