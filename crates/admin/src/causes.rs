@@ -189,10 +189,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
         }
     }
     found.extend(state.rejections.iter().filter_map(watched::webhooks_rejected));
-    for source in &parts.relay.sources {
-        found
-            .extend(state.sources.get(&source.name).into_iter().flat_map(|activity| sources::causes(source, activity)));
-    }
+    found.extend(parts.relay.sources.iter().flat_map(|source| sources::causes(source, state)));
     found.extend(
         state.unrouted.iter().filter(|(_, it)| it.affects_all()).map(|(name, it)| watched::unrouted(name, it.in_a_row)),
     );

@@ -26,11 +26,10 @@ pub(crate) fn public_parts(parts: &ManagementParts) -> ManagementParts {
         for error in state.backlog.pull.values_mut().filter_map(|backlog| backlog.last_error.as_mut()) {
             PullBacklog::HIDDEN.clone_into(error);
         }
-        for refusals in state.sources.values_mut().filter_map(|activity| activity.refusals.as_mut()) {
-            if refusals.last.quotes_body {
-                "the reason may quote the body, so it takes the console or the admin API to see it"
-                    .clone_into(&mut refusals.last.reason);
-            }
+        for activity in state.sources.values_mut() {
+            activity
+                .events
+                .hide_bodies("the reason may quote the body, so it takes the console or the admin API to see it");
         }
         state
     };

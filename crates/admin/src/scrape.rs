@@ -78,7 +78,7 @@ fn set_activity(metrics: &Metrics, source: &checked::Source, activity: &SourceAc
     if let Some(max) = source.max_silence.filter(|_| !source.paused) {
         metrics.source_max_silence.with_label_values(&[name]).set(max.as_secs_f64());
     }
-    let lag = if source.connector.kind() == "http" { Some(0) } else { activity.lag };
+    let lag = if source.connector.kind() == "http" { Some(0) } else { activity.events.lag };
     match lag {
         Some(lag) => metrics.source_lag.with_label_values(&[name]).set(lag.try_into().unwrap_or(i64::MAX)),
         None => _ = metrics.source_lag.remove_label_values(&[name]),

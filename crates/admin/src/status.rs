@@ -140,7 +140,7 @@ pub(crate) fn sources(
         let (state, why) = causes::source_state(source, causes);
         let note = || known.iter().find(|status| status.name == source.name)?.detail.as_deref();
         let activity = worker.sources.get(&source.name).cloned().unwrap_or_default();
-        let count = |outcome: Arrival| activity.counts.get(&outcome).copied().unwrap_or_default();
+        let count = |outcome: Arrival| activity.events.counts.get(outcome.as_str()).copied().unwrap_or_default();
         SourceStatus {
             name: source.name.clone(),
             kind: source.connector.kind().to_owned(),
@@ -150,7 +150,7 @@ pub(crate) fn sources(
             missing: missing_of(missing, Kind::Source, &source.name),
             messages: Arrival::ALL.map(|outcome| (outcome.as_str().to_owned(), count(outcome))).into(),
             last_arrival_seconds_ago: activity.history.last_arrival.map(|_| activity.silence().as_secs()),
-            lag: activity.lag,
+            lag: activity.events.lag,
             rejects_all: causes::sources::is_rejecting(&activity),
         }
     };

@@ -10,10 +10,16 @@ use queuebox_core::{Fault, blame::Part, ports::Fence};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::late::LateMessages;
+use crate::{
+    late::LateMessages,
+    source_events::{Rejections, SourceEvents},
+};
 
 /// The pause between two surveys while a worker rests. Pauses and the changes of other workers end it with a notification.
 pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
+
+/// How often a worker renews the counts that others read. Each change costs a write of its record.
+pub const COUNT_EVERY: Duration = Duration::from_secs(5);
 
 /// How long the present lease holds by the local clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,6 +129,10 @@ pub struct HealthState {
     pub late_elsewhere: Vec<LateMessages>,
     /// The attempts of the other workers since their start, by worker and Destination. Earlier releases report none.
     pub attempts_elsewhere: BTreeMap<String, BTreeMap<String, AttemptCounts>>,
+    /// What has happened at the other workers' Sources, each with the name of its Source.
+    pub sources_elsewhere: Vec<(String, SourceEvents)>,
+    /// The requests that the other workers have rejected.
+    pub rejections_elsewhere: Vec<Rejections>,
     /// Its record for new workers on other tables. It needs no login, so it has the patterns of routes instead of topics.
     pub summary: Arc<str>,
 }

@@ -25,6 +25,7 @@ pub mod metrics;
 pub mod outbox;
 pub mod pages;
 pub mod retention;
+pub mod source_events;
 pub mod spans;
 pub mod tail;
 pub mod transform;

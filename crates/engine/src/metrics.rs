@@ -11,9 +11,12 @@ use prometheus::{
     Registry, core::Collector,
 };
 
-use crate::inbox::{
-    observer::{InboxEvent, InboxObserver},
-    source_activity::{DoubtfulRepeat, Recent, RefusedWebhook, SourceActivities},
+use crate::{
+    inbox::{
+        observer::{InboxEvent, InboxObserver},
+        source_activity::SourceActivities,
+    },
+    source_events::{DoubtfulRepeat, Recent, RefusedWebhook},
 };
 
 /// One row of the metrics table.
@@ -368,14 +371,14 @@ impl InboxObserver for Metrics {
             }
             InboxEvent::DoubtfulRepeat { source, id, difference } => {
                 let repeat = DoubtfulRepeat { id: *id, difference: (*difference).to_owned() };
-                self.sources.with(source, |it| Recent::add(&mut it.doubtful_repeats, repeat));
+                self.sources.with(source, |it| Recent::add(&mut it.events.doubtful_repeats, repeat));
             }
             &InboxEvent::WebhookRefused { source, reason, quotes_body, is_kept } => {
                 let refused = RefusedWebhook { reason: reason.to_owned(), quotes_body, is_kept };
-                self.sources.with(source, |it| Recent::add(&mut it.refusals, refused));
+                self.sources.with(source, |it| Recent::add(&mut it.events.refusals, refused));
             }
             InboxEvent::WebhooksWaiting { source, count } => {
-                self.sources.with(source, |it| it.waiting_webhooks = *count as u64)
+                self.sources.with(source, |it| it.events.waiting_webhooks = *count as u64)
             }
             InboxEvent::GivenUp { source, received_at_us } => {
                 let received_at = jiff::Timestamp::from_microsecond(*received_at_us).unwrap_or_default();
@@ -391,7 +394,7 @@ impl InboxObserver for Metrics {
             InboxEvent::Gap { source } => self.source_gaps.with_label_values(&[source]).inc(),
             InboxEvent::Handshake { source } => {
                 self.source_handshakes.with_label_values(&[source]).inc();
-                self.sources.with(source, |it| Recent::add(&mut it.handshakes, ()));
+                self.sources.with(source, |it| Recent::add(&mut it.events.handshakes, ()));
             }
             InboxEvent::Forwarded { rows } => count("forwarded", *rows as u64),
             InboxEvent::ForwardFailed { .. } => self.inbox_relay_errors.inc(),

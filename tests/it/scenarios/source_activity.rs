@@ -68,6 +68,21 @@ async fn period_of_rejections_outlasts_the_restart_that_repairs_the_secret_on_sq
     world.finish().await;
 }
 
+#[tokio::test]
+async fn every_worker_tells_what_another_has_received_on_postgres() {
+    let source = json!({ "transform": { "expression": "{'id': id, 'total': $number(total)}", "onError": "Fail" } });
+    let world = World::on(Kind::Postgres).await.source("shop", source);
+    let (receiving, asked) = (world.start().await, world.start().await);
+    receiving.post("shop", r#"{"id":1,"total":"2"}"#).await.accepted();
+    assert_eq!(receiving.post("shop", r#"{"id":2,"total":"of-the-customer"}"#).await.status, 422);
+    let parts = ["1 refused webhook of Source shop", "1 webhook of Source shop rejected with 422"];
+    said(&world, &asked, "explain", &parts).await;
+    assert!(asked.get("/console").await.body.contains("stored 1"));
+    assert_eq!(asked.get("/status").await.json()["sources"][0]["messages"]["stored"], 0, "the operator adds them up");
+    assert_eq!(world.db.count("SELECT count(*) FROM queuebox_worker WHERE health LIKE '%of-the-customer%'").await, 0);
+    world.finish().await;
+}
+
 /// Sends all but the last byte of a body of 1 KiB.
 async fn unfinished_webhook(worker: &Worker) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", worker.http)).await.unwrap();

@@ -5,9 +5,13 @@
 use std::time::Duration;
 
 use queuebox_api::{checked, status::CauseKind};
-use queuebox_engine::inbox::{
-    rejected_webhooks,
-    source_activity::{DoubtfulRepeat, LostWebhooks, Recent, RefusedWebhook, SourceActivity},
+use queuebox_engine::{
+    inbox::{
+        rejected_webhooks,
+        source_activity::{LostWebhooks, SourceActivity},
+    },
+    source_events::{DoubtfulRepeat, Recent, RefusedWebhook, SourceEvents},
+    worker::WorkerState,
 };
 
 use super::{Cause, words};
@@ -17,20 +21,30 @@ const LAGGING: Duration = Duration::from_secs(30);
 /// Senders test a URL with a few requests, when it is set up or once in some days.
 const HANDSHAKES_MAX: u64 = 10;
 
-pub(super) fn causes(source: &checked::Source, activity: &SourceActivity) -> Vec<Cause> {
-    let name = &source.name;
+/// The events of all workers together.
+pub(crate) fn events_of_relay(source: &checked::Source, state: &WorkerState) -> SourceEvents {
+    let mut sum = state.sources.get(&source.name).map(|it| it.events.clone()).unwrap_or_default();
+    for (_, events) in state.lease.health.sources_elsewhere.iter().filter(|(name, _)| *name == source.name) {
+        sum.add(events, matches!(source.connector, checked::SourceConnector::Kafka(_)));
+    }
+    sum
+}
+
+pub(super) fn causes(source: &checked::Source, state: &WorkerState) -> Vec<Cause> {
+    let (name, events) = (&source.name, &events_of_relay(source, state));
+    let activity = &state.sources.get(name).cloned().unwrap_or_default();
     let mut found = Vec::new();
     found.extend(activity.history.lost.map(|lost| given_up(name, lost)));
     found.extend(activity.history.rejected.map(|period| rejected(name, period, is_rejecting(activity))));
-    found.extend((activity.waiting_webhooks > 0).then(|| waiting(name, activity.waiting_webhooks)));
-    found.extend(activity.gaps.as_ref().map(|gaps| gap(name, gaps)));
-    found.extend(activity.rereadings.as_ref().map(|rereadings| rereading(name, rereadings)));
-    found.extend(activity.warning.as_ref().map(|warning| restricted(name, warning)));
+    found.extend((events.waiting_webhooks > 0).then(|| waiting(name, events.waiting_webhooks)));
+    found.extend(events.gaps.as_ref().map(|gaps| gap(name, gaps)));
+    found.extend(events.rereadings.as_ref().map(|rereadings| rereading(name, rereadings)));
+    found.extend(events.warning.as_ref().map(|warning| restricted(name, warning)));
     found.extend(activity.unmatched_paths().map(|(field, messages)| unmatched_path(name, field, messages)));
-    found.extend(activity.refusals.as_ref().map(|refusals| refused(name, refusals)));
-    found.extend(activity.doubtful_repeats.as_ref().map(|repeats| doubtful_repeats(source, repeats)));
-    found.extend(many_handshakes(name, activity));
-    found.extend(lagging(name, activity));
+    found.extend(events.refusals.as_ref().map(|refusals| refused(name, refusals)));
+    found.extend(events.doubtful_repeats.as_ref().map(|repeats| doubtful_repeats(source, repeats)));
+    found.extend(many_handshakes(name, events));
+    found.extend(lagging(name, events));
     found.extend(silent(source, activity));
     found.into_iter().map(|cause| cause.about(name).counted()).collect()
 }
@@ -127,19 +141,19 @@ fn doubtful_repeats(source: &checked::Source, repeats: &Recent<DoubtfulRepeat>) 
     Cause::new(CauseKind::DoubtfulRepeats, summary(name, repeats, "doubtful repeat"), why)
 }
 
-fn many_handshakes(name: &str, activity: &SourceActivity) -> Option<Cause> {
-    let handshakes = activity.handshakes.as_ref().filter(|it| it.count > HANDSHAKES_MAX)?;
+fn many_handshakes(name: &str, events: &SourceEvents) -> Option<Cause> {
+    let handshakes = events.handshakes.as_ref().filter(|it| it.count > HANDSHAKES_MAX)?;
     let why = "they were not stored; if they are events, narrow the rules in spec.http.handshakes, and have them \
                redelivered";
     Some(Cause::new(CauseKind::ManyHandshakes, summary(name, handshakes, "handshake"), why))
 }
 
-fn lagging(name: &str, activity: &SourceActivity) -> Option<Cause> {
-    let lasted = activity.lagging_since?.elapsed();
+fn lagging(name: &str, events: &SourceEvents) -> Option<Cause> {
+    let lasted = events.lagging_since?.elapsed();
     let what = format!("Source {name} behind its broker for {}", words(lasted));
     let why = format!(
         "{} messages wait there; if that number grows, look at the load of the database and the workers",
-        activity.lag?
+        events.lag?
     );
     (lasted >= LAGGING).then(|| Cause::new(CauseKind::SourceLagging, what, why))
 }

@@ -8,8 +8,8 @@ use queuebox_core::ports::{
     schema::{Hazard, HazardKind},
 };
 use queuebox_engine::{
-    inbox::rejected_webhooks::Rejections,
     lease::{CountedLimit, ExceededLimit},
+    source_events::{Recent, Rejections},
     worker::WorkerState,
 };
 use tokio::time::Instant;
@@ -122,7 +122,7 @@ pub(super) fn source_stalled(source: &checked::Source, state: &WorkerState) -> O
 /// Anyone can send a wrong request, so this never makes a worker unhealthy. Failed inserts have causes of their own:
 /// one while they fail, and one for the webhooks that were given up.
 pub(super) fn webhooks_rejected(rejections: &Rejections) -> Option<Cause> {
-    let Rejections { source, status, count, reason, last_at, .. } = rejections;
+    let Rejections { source, status, reasons: Recent { count, last: reason, last_at } } = rejections;
     let webhooks = if *count == 1 { "1 webhook".to_owned() } else { format!("{count} webhooks") };
     let of = source.as_ref().map(|name| format!(" of Source {name}")).unwrap_or_default();
     let what = format!("{webhooks}{of} rejected with {status}, the last one {} ago", words(last_at.elapsed()));

@@ -194,7 +194,9 @@ fn destinations(
 }
 
 fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
-    let line = |source: &SourceStatus| {
+    let line = |manifest: &checked::Source, own: SourceStatus| {
+        let events = causes::sources::events_of_relay(manifest, state);
+        let source = SourceStatus { messages: events.counts, lag: events.lag, ..own };
         let is = |kind| causes.iter().any(|cause| cause.is(&[kind], &source.name));
         let path = |tab| list_path(tab, Some(("source", &source.name)));
         let outcomes = source.outcomes();
@@ -217,16 +219,17 @@ fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
                 td.number data-label="Waiting" { a href=(path("unfinished")) { (figure(state, pending)) } }
                 td.number data-label="Dead letters" { a href="/console/dead-letters" { (figure(state, dead)) } }
             }
-            @if !outcomes.is_empty() { tr.reason { td colspan="6" { "Since this worker started: " (outcomes) } } }
+            @if !outcomes.is_empty() { tr.reason { td colspan="6" { "Since the running workers started: " (outcomes) } } }
         }
     };
+    let statuses = crate::status::sources(&console.parts, state, causes, &[]);
     html! {
         @if !console.parts.relay.sources.is_empty() {
             section {
                 h2 { "Sources" }
                 table.lines {
                     thead { tr { th scope="col" { "Name" } th scope="col" { "State" } th.number scope="col" { "Last arrival" } th.number scope="col" { "At the broker" } th.number scope="col" { "Waiting" } th.number scope="col" { "Dead letters" } } }
-                    tbody { @for source in &crate::status::sources(&console.parts, state, causes, &[]) { (line(source)) } }
+                    tbody { @for (manifest, own) in console.parts.relay.sources.iter().zip(statuses) { (line(manifest, own)) } }
                 }
             }
         }

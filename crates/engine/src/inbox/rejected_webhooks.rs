@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use tokio::time::Instant;
 
+use crate::source_events::{Moment, Recent, Rejections};
+
 /// Statuses with which a source can reject a request. Their series start at 0, so that an alert sees the first one.
 const STATUSES: [u16; 10] = [400, 401, 405, 408, 413, 415, 422, 429, 500, 503];
 /// At most one line for each source and status in this time.
@@ -16,20 +18,16 @@ const LOG_EVERY: Duration = Duration::from_secs(60);
 /// Time after the last rejection until it is forgotten.
 pub const REMEMBERED: Duration = Duration::from_secs(600);
 
-/// Recent rejections of one source with one status.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rejections {
-    /// `None` = the path belongs to no source.
-    pub source: Option<String>,
-    /// The HTTP status.
-    pub status: u16,
-    /// How many.
-    pub count: u64,
-    /// Why the last one was rejected.
-    pub reason: String,
-    /// When that was.
-    pub last_at: Instant,
+/// Recent rejections, and when they were last logged.
+struct Entry {
+    reasons: Recent<String>,
     logged_at: Instant,
+}
+
+impl Entry {
+    fn is_recent(&self) -> bool {
+        self.reasons.last_at.elapsed() < REMEMBERED
+    }
 }
 
 type SourceAndStatus = (Option<String>, u16);
@@ -38,7 +36,7 @@ type SourceAndStatus = (Option<String>, u16);
 #[derive(Clone)]
 pub struct RejectedWebhooks {
     counter: IntCounterVec,
-    recent: Arc<Mutex<BTreeMap<SourceAndStatus, Rejections>>>,
+    recent: Arc<Mutex<BTreeMap<SourceAndStatus, Entry>>>,
     /// The paths of all Sources. Only the log has them, because a path may serve as a secret.
     paths: Arc<str>,
 }
@@ -74,20 +72,23 @@ impl RejectedWebhooks {
     fn remember(&self, source: Option<&str>, status: u16, reason: &str) -> Option<u64> {
         let (now, source) = (Instant::now(), source.map(str::to_owned));
         let mut recent = self.recent.lock();
-        let last = recent.get(&(source.clone(), status)).filter(|last| now - last.last_at < REMEMBERED);
-        let count = last.map_or(1, |last| last.count + 1);
+        let last = recent.get(&(source.clone(), status)).filter(|last| last.is_recent());
+        let count = last.map_or(1, |last| last.reasons.count + 1);
         let logged_at = last.map(|last| last.logged_at).filter(|at| now - *at < LOG_EVERY);
-        let reason = reason.to_owned();
-        let rejections =
-            Rejections { source, status, count, reason, last_at: now, logged_at: logged_at.unwrap_or(now) };
-        recent.insert((rejections.source.clone(), status), rejections);
+        let reasons = Recent { count, last: reason.to_owned(), last_at: Moment::now() };
+        recent.insert((source, status), Entry { reasons, logged_at: logged_at.unwrap_or(now) });
         logged_at.is_none().then_some(count)
     }
 
     /// Those whose last one is recent.
     pub fn recent(&self) -> Vec<Rejections> {
         let recent = self.recent.lock();
-        recent.values().filter(|rejections| rejections.last_at.elapsed() < REMEMBERED).cloned().collect()
+        let rejections = |((source, status), entry): (&SourceAndStatus, &Entry)| Rejections {
+            source: source.clone(),
+            status: *status,
+            reasons: entry.reasons.clone(),
+        };
+        recent.iter().filter(|(_, entry)| entry.is_recent()).map(rejections).collect()
     }
 }
 
@@ -107,7 +108,7 @@ mod tests {
         assert_eq!(logged, [1, 61, 121]);
         assert_eq!(rejected.remember(Some("github"), 413, "large"), Some(1), "another status has its own line");
         assert_eq!(
-            rejected.recent().iter().map(|it| (it.status, it.count)).collect::<Vec<_>>(),
+            rejected.recent().iter().map(|it| (it.status, it.reasons.count)).collect::<Vec<_>>(),
             [(401, 150), (413, 1)]
         );
         tokio::time::advance(REMEMBERED).await;

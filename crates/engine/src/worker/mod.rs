@@ -207,7 +207,7 @@ impl Worker {
             health,
             dispatcher.clone(),
             findings.surveyed.subscribe(),
-            metrics.clone(),
+            health::Figures::new(metrics.clone(), findings.rejected.clone()),
         );
         let (state, lease) = watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
         let dispatching = Dispatcher::new(dispatcher::Parts {

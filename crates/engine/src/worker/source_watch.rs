@@ -24,7 +24,7 @@ use tokio::{
 };
 
 use super::watchdog::ticks;
-use crate::inbox::source_activity::{Recent, SourceActivities};
+use crate::{inbox::source_activity::SourceActivities, source_events::Recent};
 
 /// From the start of one look to that of the next.
 const LOOK_EVERY: Duration = Duration::from_secs(3);
@@ -81,12 +81,12 @@ impl Intake for WatchedIntake {
     }
 
     fn report_gap(&self, detail: &str) {
-        self.activities.with(&self.name, |it| Recent::add(&mut it.gaps, detail.to_owned()));
+        self.activities.with(&self.name, |it| Recent::add(&mut it.events.gaps, detail.to_owned()));
         self.intake.report_gap(detail);
     }
 
     fn report_rereading(&self, detail: &str) {
-        self.activities.with(&self.name, |it| Recent::add(&mut it.rereadings, detail.to_owned()));
+        self.activities.with(&self.name, |it| Recent::add(&mut it.events.rereadings, detail.to_owned()));
         self.intake.report_rereading(detail);
     }
 
@@ -120,7 +120,7 @@ async fn watch_lag(name: &str, source: &dyn Source, activities: &SourceActivitie
         let warning = source.warning();
         activities.with(name, |activity| {
             activity.set_lag(lag);
-            activity.warning = warning;
+            activity.events.warning = warning;
         });
     }
 }
@@ -237,7 +237,7 @@ mod tests {
         let never = Box::pin(std::future::pending());
         let receiving = receive("in".into(), broker, intake, SourceStalls::default(), activities.clone(), never);
         timeout(LAG_EVERY * 2, receiving).await.unwrap_err();
-        assert_eq!(activities.snapshot()["in"].lag, Some(70_000));
+        assert_eq!(activities.snapshot()["in"].events.lag, Some(70_000));
     }
 
     #[tokio::test(start_paused = true)]

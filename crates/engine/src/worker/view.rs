@@ -21,7 +21,7 @@ use crate::{
     inbox::{
         forward,
         intake::{StoreProblem, Storing},
-        rejected_webhooks::{RejectedWebhooks, Rejections},
+        rejected_webhooks::RejectedWebhooks,
         source_activity::{SourceActivities, SourceActivity},
     },
     late::LateMessages,
@@ -29,6 +29,7 @@ use crate::{
     metrics::Metrics,
     outbox::dispatcher::DispatcherState,
     retention::CleanupProblem,
+    source_events::Rejections,
 };
 
 /// What users see of a worker.
@@ -62,9 +63,9 @@ pub struct WorkerState {
     pub forward_stall: Option<Instant>,
     /// Sources that store nothing of their backlog, by name.
     pub source_stalls: BTreeMap<String, SourceStall>,
-    /// Webhooks that were rejected recently.
+    /// Webhooks that any worker has rejected recently.
     pub rejections: Vec<Rejections>,
-    /// What each Source has received, by name.
+    /// What each Source has received in this worker, by name.
     pub sources: BTreeMap<String, SourceActivity>,
     /// Messages that have reached no queue, by the name of their Destination.
     pub unrouted: BTreeMap<String, Unrouted>,
@@ -144,10 +145,12 @@ impl WorkerView {
         let surveyed = self.findings.surveyed.borrow().clone();
         let late = surveyed.late.iter().map(|it| it.with_obstacle(&self.context.relay, &dispatcher));
         let destinations = self.context.relay.destinations.iter();
+        let rejections = self.findings.rejected.recent().into_iter();
         WorkerState {
             unrouted: destinations.filter_map(|(name, it)| Some((name.to_string(), it.port.unrouted()?))).collect(),
             startable: surveyed.startable.of_lanes(LaneSet::from_bits(lease.outbox_lanes)),
             late: late.chain(lease.health.late_elsewhere.iter().cloned()).collect(),
+            rejections: Rejections::sum(rejections.chain(lease.health.rejections_elsewhere.iter().cloned())),
             lease,
             dispatcher,
             storing: self.storing.problem(),
@@ -160,7 +163,6 @@ impl WorkerView {
             outbox_stall: surveyed.stall,
             forward_stall: *self.findings.forward_stall.borrow(),
             source_stalls: self.findings.source_stalls.borrow().clone(),
-            rejections: self.findings.rejected.recent(),
             sources: self.findings.sources.snapshot(),
         }
     }

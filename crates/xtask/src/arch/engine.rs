@@ -6,7 +6,7 @@ use anyhow::Result;
 
 /// The modules at the top of the engine. Each may import only those of earlier lines, and the outbox not the inbox.
 const LAYERS: &[&[&str]] = &[
-    &["late"],
+    &["late", "source_events"],
     &["budget", "ids", "json", "lease", "memory", "pages", "spans", "tail"],
     &["expression"],
     &["transform"],

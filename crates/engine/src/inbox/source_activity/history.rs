@@ -3,11 +3,9 @@
 //! Workers exchange it through the database without a lock. So merging the same history twice changes nothing, and a
 //! worker whose write was overwritten can write again.
 
-use std::time::Duration;
-
 use jiff::{SignedDuration, Timestamp};
 
-use super::REMEMBERED;
+use crate::source_events::{REMEMBERED, age};
 
 /// This many rejections in a row are no stray requests, and neither are two that are this far apart.
 const REJECTIONS_MIN: u64 = 3;
@@ -115,13 +113,10 @@ fn add_period(period: &mut Option<LostWebhooks>, other: Option<LostWebhooks>) {
     period.last = period.last.max(other.last);
 }
 
-/// Zero for a time in the future, which the clock of another worker may give.
-pub(super) fn age(time: Timestamp) -> Duration {
-    Timestamp::now().duration_since(time).try_into().unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

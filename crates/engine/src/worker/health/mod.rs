@@ -11,6 +11,7 @@
 mod candidate;
 mod checked;
 mod connections;
+mod figures;
 mod obstacles;
 mod peers;
 mod record;
@@ -31,7 +32,6 @@ use queuebox_core::{
 };
 use tokio::{sync::watch, time::Instant};
 
-pub(super) use self::connections::WithNetwork;
 use self::{
     candidate::{Candidate, Situation},
     connections::Connections,
@@ -40,6 +40,7 @@ use self::{
     serving::Serving,
     verdicts::Verdict,
 };
+pub(super) use self::{connections::WithNetwork, figures::Figures};
 pub use self::{
     connections::{CHECK_MAX, ConnectionCheck},
     record::{Connector, recorded_late_messages},
@@ -52,8 +53,7 @@ use super::{
 use crate::{
     config::RelayConfig,
     late::LateMessages,
-    lease::{Admission, AttemptCounts, HealthState, ImpairedWorker, SURVEY_AT_REST},
-    metrics::Metrics,
+    lease::{Admission, HealthState, ImpairedWorker, SURVEY_AT_REST},
     outbox::{
         Share,
         dispatcher::{DispatcherState, TimeAtCpuLimit},
@@ -74,8 +74,6 @@ const PATIENCE_MIN: Duration = Duration::from_secs(15);
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// A failure is current for this long.
 const JUST_NOW: Duration = Duration::from_secs(5);
-/// Each new count of attempts costs a write of the record.
-const COUNT_EVERY: Duration = Duration::from_secs(5);
 /// A record has the late messages of this many Destinations.
 const LATE_MAX: usize = 50;
 
@@ -108,9 +106,7 @@ pub(super) struct HealthMonitor {
     attempts: Arc<Mutex<Attempts>>,
     dispatcher: watch::Receiver<DispatcherState>,
     surveyed: watch::Receiver<Surveyed>,
-    metrics: Arc<Metrics>,
-    /// When the counts of attempts in the record are renewed next.
-    count_at: Instant,
+    figures: Figures,
     connections: Connections,
     peers: Peers,
     own: Health,
@@ -146,7 +142,7 @@ impl HealthMonitor {
         options: HealthOptions,
         dispatcher: watch::Receiver<DispatcherState>,
         surveyed: watch::Receiver<Surveyed>,
-        metrics: Arc<Metrics>,
+        figures: Figures,
     ) -> Self {
         let HealthOptions { check, template, is_candidate, remote_workers, .. } = options;
         let verdicts = template.as_ref().map(|template| Verdicts::new(&config, template));
@@ -157,8 +153,7 @@ impl HealthMonitor {
             dispatcher,
             connections: Connections::new(check.unwrap_or_else(|| config.clone())),
             surveyed,
-            metrics,
-            count_at: Instant::now(),
+            figures,
             peers: Peers::default(),
             text: own.to_text(),
             own,
@@ -236,7 +231,7 @@ impl HealthMonitor {
         own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
         own.receivers = self.compare_receivers(now);
         own.late = self.late_messages();
-        own.attempts = self.count_attempts(now);
+        self.figures.write(&mut own, &self.own, &self.config, self.peers.all().next().is_none(), now);
         if self.config.routes_in_database() {
             let known = self.peers.with_routes_of(survey, name).chain([&self.own]).map(|it| &it.checked_terms);
             let by_dispatcher = self.dispatcher.borrow().checked_lanes;
@@ -321,14 +316,6 @@ impl HealthMonitor {
         receivers
     }
 
-    fn count_attempts(&mut self, now: Instant) -> BTreeMap<String, AttemptCounts> {
-        if now < self.count_at || self.peers.all().next().is_none() {
-            return self.own.attempts.clone();
-        }
-        self.count_at = now + COUNT_EVERY;
-        self.config.destinations.keys().map(|name| (name.clone(), self.metrics.attempts(name))).collect()
-    }
-
     fn late_messages(&self) -> Vec<LateMessages> {
         let late = self.surveyed.borrow().late.clone();
         late.iter().take(LATE_MAX).map(|it| it.with_obstacle(&self.config, &self.dispatcher.borrow())).collect()
@@ -365,6 +352,8 @@ impl HealthMonitor {
             delivered_before: names(|it| it.delivered_before),
             late_elsewhere: self.peers.running().flat_map(Health::late_messages).collect(),
             attempts_elsewhere: self.peers.named().map(|(name, it)| (name.to_owned(), it.attempts.clone())).collect(),
+            sources_elsewhere: self.peers.all().flat_map(|it| it.sources.clone()).collect(),
+            rejections_elsewhere: self.peers.all().flat_map(|it| it.rejections.clone()).collect(),
             summary: self.summary.clone(),
         }
     }

@@ -1,6 +1,6 @@
 //! What a worker writes into `queuebox_worker.health`.
 //!
-//! It is JSON that workers of other releases read, so add fields, but never change one. It has no times: its writer
+//! It is JSON that workers of other releases read, so add fields, but never change one. Its times are only shown: its writer
 //! removes what has expired, and the writer's lease shows that it is current. Routes without a login show its reasons.
 
 use std::{
@@ -16,6 +16,7 @@ use crate::{
     late::{LateMessages, Obstacle, Overdue},
     lease::AttemptCounts,
     outbox::evidence::{Digest, Evidence, consensus::Observations},
+    source_events::{Rejections, SourceEvents},
     worker::shares::Reservations,
 };
 
@@ -66,6 +67,12 @@ pub struct Health {
     /// Its attempts since its start, by Destination. It renews them every few seconds, and only next to other workers.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub attempts: BTreeMap<String, AttemptCounts>,
+    /// What has happened at its Sources, by name. It renews this and the next field with its attempts.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub sources: BTreeMap<String, SourceEvents>,
+    /// The requests that it has rejected recently.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rejections: Vec<Rejections>,
     /// Its late messages, for each Destination that has any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<LateMessages>,
