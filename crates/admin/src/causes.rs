@@ -20,7 +20,7 @@ use queuebox_api::{
 use queuebox_core::{Fault, Uuid, message::Consumption, ports::Scope, redact::redact};
 use queuebox_engine::{
     late::LATE,
-    lease::LeaseState,
+    lease::{COUNT_EVERY, LeaseState},
     outbox::DestinationState,
     worker::{COUNT_BOUND, WorkerState},
 };
@@ -415,7 +415,9 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
             let cause =
                 Cause::new(CauseKind::DestinationFailing, format!("Destination {name} failing"), failures(seen)?);
             // A bad message between good ones fails for a moment each time, and has a cause of its own.
-            let has_lasted = seen.failing.is_some_and(|(count, since)| count > 1 && since.elapsed() >= SILENT);
+            // The good ones may be those of other workers, whose counts arrive later.
+            let moment = if state.lease.workers > 1 { SILENT + COUNT_EVERY } else { SILENT };
+            let has_lasted = seen.failing.is_some_and(|(count, since)| count > 1 && since.elapsed() >= moment);
             (has_lasted && (is_wanted || is_recent)).then(|| cause.since(seen.failing.map(|(_, since)| since)))
         }
         status::DestinationState::Up => {

@@ -50,6 +50,8 @@ pub struct Consensus {
     pub is_down: bool,
     /// It grows when a success has closed a breaker of another worker.
     pub recoveries: u32,
+    /// It grows when another worker has had a success, and no new message has failed here since.
+    pub successes: u32,
     /// The mean [pace](Findings::pace) of the other workers.
     pub pace: Option<f64>,
 }
@@ -63,6 +65,7 @@ pub struct Tracker {
     /// The messages of the other workers in the last survey, and the sum of their recoveries.
     seen: BTreeSet<Digest>,
     seen_recoveries: u32,
+    seen_deliveries: u64,
     has_succeeded_since_survey: bool,
     has_ever_succeeded: bool,
     consensus: Consensus,
@@ -125,6 +128,15 @@ impl Tracker {
         self.own.recoveries = findings.recoveries;
         self.own.pace = findings.pace.map(|pace| (pace * HOUR).ceil() as u64);
         self.own.clone()
+    }
+
+    /// Takes the number of messages that the other workers have delivered. It lags, so it ends only a streak of failures
+    /// whose messages are known to have failed before a success.
+    pub fn note_deliveries(&mut self, delivered: u64, is_failing: bool) {
+        let has_grown = std::mem::replace(&mut self.seen_deliveries, delivered) < delivered;
+        if has_grown && is_failing && self.own.messages.is_empty() {
+            self.consensus.successes = self.consensus.successes.wrapping_add(1);
+        }
     }
 
     pub fn consensus(&self) -> Consensus {

@@ -307,10 +307,13 @@ impl HealthMonitor {
         let destinations = self.config.destinations.iter().enumerate();
         for (index, (name, config)) in destinations.filter(|(_, (_, it))| it.endpoints.is_none()) {
             let breaker = config.settings.breaker.unwrap_or_default();
-            let findings =
-                self.dispatcher.borrow().destinations.get(index).map(|it| it.flow.findings).unwrap_or_default();
+            let seen = self.dispatcher.borrow().destinations.get(index).map(|it| (it.flow.findings, it.failing));
+            let (findings, failing) = seen.unwrap_or_default();
             let others = Vec::from_iter(self.peers.running().filter_map(|it| it.receivers.get(name)));
-            let own = self.attempts.lock().destinations[index].receiver.update(&others, findings, breaker, now);
+            let delivered = self.peers.running().filter_map(|it| it.attempts.get(name)).map(|it| it.delivered).sum();
+            let tracker = &mut self.attempts.lock().destinations[index].receiver;
+            let own = tracker.update(&others, findings, breaker, now);
+            tracker.note_deliveries(delivered, failing.is_some());
             receivers.extend((own != Observations::default()).then(|| (name.clone(), own)));
         }
         receivers

@@ -1,6 +1,7 @@
 //! The promise: within a minute, QueueBox names the real reason why a message is late, and the message or the setting
 //! behind it. Each world knows its reasons, and compares them with what every worker and the database alone say.
 
+mod fleet;
 mod recovery;
 mod routes;
 mod world;
@@ -87,9 +88,13 @@ impl Pod {
     }
 
     async fn causes(&self, path: &str) -> Vec<Cause> {
+        self.status(path).await.causes
+    }
+
+    async fn status(&self, path: &str) -> WorkerStatus {
         let response = self.port.clone().oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
         let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
-        serde_json::from_slice::<WorkerStatus>(&body).unwrap().causes
+        serde_json::from_slice(&body).unwrap()
     }
 }
 
@@ -135,6 +140,7 @@ fn truth(database: &Database, name: &str, trouble: Trouble) -> Vec<String> {
         Trouble::HeldKey => first_ids(State::Dead, 1).collect(),
         Trouble::Paused => vec!["paused".to_owned()],
         Trouble::Unreachable => vec!["connection refused".to_owned()],
+        Trouble::Down => vec!["HTTP 500".to_owned()],
         Trouble::Throttled => vec!["Retry-After".to_owned(), "HTTP 429".to_owned()],
         Trouble::Rate => vec!["limits.requestsPerMinute is 30".to_owned()],
         Trouble::MaxInFlight => vec!["limits.maxInFlight".to_owned()],

@@ -85,6 +85,8 @@ async fn begin_behind_a_backlog(trouble: Trouble) {
     sleep(25 * SECOND).await;
     let max_attempts = Some(ATTEMPTS_OF_THE_FIRST);
     database.commit(vec![Row { max_attempts, ..row(&database, format!("{name}.order"), Some(main_key(name))) }]);
+    let further = |n| row(&database, format!("{name}.order"), Some(format!("{n}-order")));
+    database.commit((0..if trouble == Trouble::Rate { 100 } else { 0 }).map(further).collect());
     sleep(20 * SECOND).await;
     for pod in pods {
         judge_causes(&pod.causes("/status").await, name, trouble, &truth(&database, name, trouble)).unwrap();
@@ -92,6 +94,6 @@ async fn begin_behind_a_backlog(trouble: Trouble) {
 }
 
 #[test]
-fn every_worker_names_a_failure_that_begins_behind_a_backlog() {
-    [Trouble::Poison, Trouble::Unreachable].into_iter().for_each(begin_behind_a_backlog);
+fn every_worker_names_a_trouble_that_begins_behind_a_backlog() {
+    [Trouble::Poison, Trouble::Unreachable, Trouble::Rate].into_iter().for_each(begin_behind_a_backlog);
 }

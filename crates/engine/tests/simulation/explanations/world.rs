@@ -29,6 +29,8 @@ pub enum Trouble {
     HeldKey,
     Paused,
     Unreachable,
+    /// The receiver responds with 500 to every message.
+    Down,
     Throttled,
     Rate,
     MaxInFlight,
@@ -217,6 +219,7 @@ impl Destination for Receiver {
         };
         match self.trouble() {
             Trouble::Poison | Trouble::PoisonWithoutKey if has_first => Err(response(Class::Transient, 500)),
+            Trouble::Down => Err(response(Class::Transient, 500)),
             Trouble::HeldKey if has_first => Err(response(Class::Refused, 400)),
             Trouble::Throttled => Err(response(Class::Transient, 429).after(200 * SECOND)),
             _ => self.probe().await,

@@ -7,7 +7,7 @@ mod generated;
 mod groups;
 mod outages;
 mod receivers;
-mod scaling;
+pub mod scaling;
 mod small;
 
 use std::{sync::Arc, time::Duration};

@@ -33,8 +33,12 @@ impl Flow {
     }
 
     pub fn set_consensus(&mut self, new: Consensus, now: Instant) {
-        if std::mem::replace(&mut self.consensus, new).recoveries != new.recoveries {
+        let old = std::mem::replace(&mut self.consensus, new);
+        if old.recoveries != new.recoveries {
             self.sample_again(now);
+        }
+        if old.successes != new.successes && self.is_up() {
+            self.history.end_streak();
         }
         if new.is_down {
             self.down_since.get_or_insert(now);

@@ -93,7 +93,7 @@ pub struct DestinationState {
     pub is_paused: bool,
     /// The pause by users, if there is one.
     pub pause: Option<Pause>,
-    /// Publishes that failed since the last success, and since when.
+    /// Its publishes that failed since the last success of any worker, and since when.
     pub failing: Option<(u32, Instant)>,
     /// Why the last of them failed, and when.
     pub last_failure: Option<(String, Instant)>,
@@ -204,10 +204,7 @@ impl History {
         self.responded_at = Some(now);
         self.unavailable.record(message, fault, timeout, now);
         self.failed.retain(|id| *id != message);
-        let Some(fault) = fault else {
-            (self.failing, self.last_failure, self.receiver_failures) = (None, None, 0);
-            return;
-        };
+        let Some(fault) = fault else { return self.end_streak() };
         self.note(fault, now);
         self.failed.truncate(FAILED_MAX - 1);
         self.failed.insert(0, message);
@@ -217,6 +214,13 @@ impl History {
             let counts = fault.trips_breaker() && !fault.is_outage;
             self.receiver_failures = if counts { self.receiver_failures.saturating_add(1) } else { 0 };
         }
+    }
+
+    /// Takes a success of any worker.
+    pub fn end_streak(&mut self) {
+        self.failing = None;
+        self.last_failure = None;
+        self.receiver_failures = 0;
     }
 
     pub fn record_connection(&mut self, fault: Option<&Fault>, now: Instant) {
@@ -259,7 +263,7 @@ impl Flow {
             && (!self.has_group_by() || self.scope.breaker.failures() > 1)
     }
 
-    fn is_up(&self) -> bool {
+    pub(super) fn is_up(&self) -> bool {
         !self.connection.is_open() && !self.main_scope().breaker.is_open()
     }
 
