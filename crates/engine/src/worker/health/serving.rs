@@ -14,6 +14,8 @@ use crate::outbox::evidence::{Connection, Deliveries, Evidence};
 /// Only messages show whether a receiver accepts this worker again. A try delays them, so it is rare.
 const RETRY_REFUSED_AFTER: Duration = Duration::from_secs(300);
 const DOUBLINGS_MAX: u32 = 3;
+/// After an outage, one worker succeeds first. The others have followed within this time.
+const NAMED_AFTER: Duration = Duration::from_secs(10);
 /// After this long with lanes, earlier trouble no longer counts.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(3_600);
 
@@ -22,6 +24,8 @@ pub struct Serving {
     aside_for: Option<Disadvantage>,
     /// Since when there has been a reason to step aside, or to return.
     reason_since: Option<Duration>,
+    /// Since when it has done worse than another worker in any way.
+    trouble_since: Option<Duration>,
     returned_at: Option<Duration>,
     doublings: u32,
     /// When the messages for which it had stepped aside have failed for their next worker too.
@@ -63,11 +67,14 @@ impl Serving {
                 return Decision { is_aside: true, trouble: Some(trouble), ..Decision::default() };
             }
             (self.aside_for, self.reason_since, self.returned_at) = (None, None, Some(now));
+            self.trouble_since = None;
             return Decision { tries_again: true, ..Decision::default() };
         }
         let is_excused = self.excused_at.is_some_and(|at| now < at + RETRY_REFUSED_AFTER);
         let against = |other: &&Health| disadvantage(own, other).filter(|it| !(it.is_refusal && is_excused));
         let trouble = serving.iter().find_map(against).map(|it| it.describe());
+        self.trouble_since = trouble.as_ref().map(|_| self.trouble_since.unwrap_or(now));
+        let trouble = trouble.filter(|_| self.trouble_since.is_some_and(|since| now >= since + NAMED_AFTER));
         let cause = serving.iter().filter(|other| is_no_worse(other, own)).find_map(against);
         // Old failures may be those of an outage that has ended for all workers.
         let is_current = cause.as_ref().is_some_and(|it| !it.is_refusal || has_just_failed(&it.destination));
