@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 /// Messages that wait for less are simply on their way.
 pub const LATE: Duration = Duration::from_secs(5);
+/// The number of failing messages that are named for each Destination.
+pub const FAILING_NAMED: usize = 3;
 
 /// The late messages of one worker for one Destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

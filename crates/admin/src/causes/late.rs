@@ -8,7 +8,7 @@ use queuebox_api::{
     status::CauseKind,
 };
 use queuebox_engine::{
-    late::{LATE, LateMessages, Overdue},
+    late::{FAILING_NAMED, LATE, LateMessages, Overdue},
     worker::WorkerState,
 };
 use tokio::time::Instant;
@@ -22,8 +22,6 @@ use crate::{
 /// The causes that already say that the messages of a Destination fail.
 const FAILURES: [CauseKind; 3] =
     [CauseKind::DestinationFailing, CauseKind::DestinationBreakerOpen, CauseKind::DestinationUnavailable];
-/// The number of failing messages that are named for each Destination.
-const FAILING_NAMED: usize = 3;
 
 /// The late messages of all workers together, by the name of their Destination.
 pub(crate) fn of_relay(state: &WorkerState) -> BTreeMap<Option<&str>, LateMessages> {

@@ -8,12 +8,9 @@ use std::{
 use queuebox_core::{LaneSet, Uuid, ports::endpoints::endpoint_of};
 
 use crate::{
-    late::{LATE, LateMessages, Overdue},
+    late::{FAILING_NAMED, LATE, LateMessages, Overdue},
     outbox::{Reason, SurveyedRow, expiry::duration, routing::Routes},
 };
-
-/// The number of failing messages that are named for each destination.
-const FAILING_NAMED: usize = 3;
 
 /// The rows of a look that wait for the same first one.
 struct Queue<'a> {

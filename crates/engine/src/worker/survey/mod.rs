@@ -44,7 +44,7 @@ use super::{
 use crate::{
     budget,
     late::LATE,
-    outbox::{DestinationState, SurveyedRow, endpoints::Directories, expiry::duration},
+    outbox::{DestinationState, Reason, SurveyedRow, endpoints::Directories, expiry::duration},
 };
 
 const TICK: Duration = Duration::from_secs(1);
@@ -195,12 +195,12 @@ impl OutboxSurvey {
             rows.extend(self.reader.next_page(&mut pass, PAGE - FIRST_PAGE, is_in_doubt).await?);
         }
         pass.noted = Noted::default();
-        let mut failed = Vec::new();
+        let mut examples = Vec::new();
         if let Some(end) = pass.after {
             rows.extend(self.reader.read_again(&self.noted, pass.lanes, end).await?);
-            failed = self.reader.read_again(&self.unseen_failures(&rows), pass.lanes, end).await?;
+            examples = self.reader.read_again(&self.unseen_troubles(&rows), pass.lanes, end).await?;
         }
-        self.publish(rows, failed, pass.after);
+        self.publish(rows, examples, pass.after);
 
         let took = began.elapsed();
         let mut pause = if self.reader.may_end_rows() { LOOK_EVERY } else { CALM_PAUSE };
@@ -215,29 +215,31 @@ impl OutboxSurvey {
         Some(if pass.after.is_none() || begins_sweep { Some(pass) } else { self.sweep.take() })
     }
 
-    /// Returns failed messages of the destinations that have none among `rows`. The next sweep would find them too late.
-    fn unseen_failures(&self, rows: &[SurveyedRow]) -> Noted {
+    /// Returns what the scheduler knows to be in trouble, unless `rows` show the same. The next sweep would find it too late.
+    fn unseen_troubles(&self, rows: &[SurveyedRow]) -> Noted {
         let mut noted = Noted::default();
         for (to, state) in self.context.dispatcher.borrow().destinations.iter().enumerate() {
-            let (failed, is_down) =
-                (&state.flow.last_failed, state.held_because.is_some() || state.flow.unavailable.is_some());
-            let has_failed = |it: &SurveyedRow| it.row.version.attempt > 0 || failed.contains(&it.row.position.id);
-            let is_seen = || rows.iter().any(|it| it.destination == Some(to) && has_failed(it));
-            if (has_retries(state) || is_down) && !is_seen() {
-                noted.rows.extend(failed);
+            let (flow, mut seen) = (&state.flow, rows.iter().filter(|it| it.destination == Some(to)));
+            if seen.clone().all(|it| it.reason == Reason::Scheduled) {
+                noted.rows.extend(flow.last_waiting);
+            }
+            let may_fail = has_retries(state) || state.held_because.is_some() || flow.unavailable.is_some();
+            if may_fail && !seen.any(|it| it.row.version.attempt > 0 || flow.last_failed.contains(&it.row.position.id))
+            {
+                noted.rows.extend(&flow.last_failed);
             }
         }
         noted
     }
 
-    /// `front_end` is the last row of the front, if more follow. The `failed` rows need not be the first of their queues.
-    fn publish(&mut self, mut rows: Vec<SurveyedRow>, failed: Vec<SurveyedRow>, front_end: Option<Position>) {
+    /// `front_end` is the last row of the front, if more follow. The `examples` need not be the first of their queues.
+    fn publish(&mut self, mut rows: Vec<SurveyedRow>, examples: Vec<SurveyedRow>, front_end: Option<Position>) {
         self.lanes = self.context.lanes();
         let (routes, mut held) = (&self.reader.routes, held::Tally::default());
         held.add(&rows, routes);
         let held = if front_end.is_some() { held.finish().with_counts_of(&self.swept) } else { held.finish() };
         let stall = self.stalls.compare(&rows, front_end, routes);
-        rows.extend(failed);
+        rows.extend(examples);
         let late = late::find(&rows, self.lanes, front_end.is_some(), routes);
         self.results.send_modify(|results| {
             results.stall = stall;

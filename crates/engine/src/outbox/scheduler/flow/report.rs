@@ -9,14 +9,15 @@ use tokio::time::Instant;
 use super::{
     Cohort, DEFAULT_GROUP, Demand, Flow, GroupName, Grouping, Kind, LimitUsage, scope::Scope, unavailable::Unavailable,
 };
-use crate::outbox::{endpoints::CommonFailure, evidence::consensus::Findings};
+use crate::{
+    late::FAILING_NAMED,
+    outbox::{endpoints::CommonFailure, evidence::consensus::Findings},
+};
 
 /// How long a limit counts after it kept a message waiting. It is free for moments, such as between two reads.
 const LIMITED_FOR: Duration = Duration::from_secs(5);
 /// This many of the groups that fail most are named, and as many of those that have waited longest.
 const NAMED_GROUPS: usize = 10;
-/// The number of failed messages that are remembered.
-const FAILED_MAX: usize = 3;
 
 /// How much a destination gets from one worker.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -49,6 +50,8 @@ pub struct FlowState {
     pub always_fails: bool,
     /// The messages that have failed last. Some may have finished since.
     pub last_failed: Vec<Uuid>,
+    /// The newest message in memory, while messages wait for a limit.
+    pub last_waiting: Option<Uuid>,
     /// What the worker tells the others.
     pub findings: Findings,
     /// Decides the share of the limits that the worker asks the others for.
@@ -206,7 +209,7 @@ impl History {
         self.failed.retain(|id| *id != message);
         let Some(fault) = fault else { return self.end_streak() };
         self.note(fault, now);
-        self.failed.truncate(FAILED_MAX - 1);
+        self.failed.truncate(FAILING_NAMED - 1);
         self.failed.insert(0, message);
         if fault.class != Class::NotConnected {
             let (failures, since) = self.failing.unwrap_or((0, now));

@@ -192,6 +192,7 @@ impl Queues {
         let mut states =
             Vec::from_iter(named.map(|((name, it), at)| it.flow.status(name, is_busy, at, &it.ready, now)));
         let mut has_busy_key = vec![false; self.outlets.len()];
+        let mut last_waiting = vec![None; self.outlets.len()];
         for buffer in self.buffers.values() {
             let Holder::Destination(to) = buffer.holder() else { continue };
             has_busy_key[to] |= buffer.may_have_more() || buffer.waiting().len() > 1;
@@ -199,12 +200,16 @@ impl Queues {
             let is_in_flight = current.is_some_and(|message| matches!(message.stage, Stage::Publish { .. }));
             state.queued += buffer.waiting().len();
             state.in_flight += u32::from(is_in_flight);
+            if state.limited_by.is_some() {
+                last_waiting[to] = last_waiting[to].max(buffer.next_message().map(|it| it.row.position()));
+            }
         }
         for (to, state) in states.iter_mut().enumerate() {
             let keys = self.loads.destinations[to].buffers;
             state.flow.usage = self.outlets[to].flow.limit_usage(keys, has_busy_key[to], now);
             let is_full = self.loads.destinations[to].bytes * 2 > self.config.bytes_per_destination();
             let has_read_ahead = state.queued >= state.in_flight as usize;
+            state.flow.last_waiting = last_waiting[to].map(|it| it.id);
             state.flow.has_paused_batch = self.divisions.has_pause_for(to);
             state.flow.lacks_memory = (is_full && !has_read_ahead) || self.outlets[to].lacks_memory();
         }
