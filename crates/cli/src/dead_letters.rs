@@ -41,7 +41,7 @@ pub enum DeadLetters {
     Export(bulk::Export),
     /// Replace the payload or the headers of one dead letter or retrying message, and deliver it again.
     Correct(edit::Correct),
-    /// Start the next attempt of one waiting message, or of all retries of an endpoint.
+    /// Start the next attempt of one waiting message, or of all retries of a Destination or an endpoint.
     TryNow(edit::TryNow),
     /// Make a dead letter of one waiting message.
     GiveUp(edit::Retrying),
