@@ -48,7 +48,7 @@ impl Waiting {
         let (lasted, why) = (words(self.since.elapsed()), &self.why);
         match self.obstacle {
             Obstacle::Rollout(_) | Obstacle::OtherTables => format!("Rollout blocked for {lasted}: {why}"),
-            _ => format!("Database unreachable for {lasted} since the start: {why}"),
+            _ => format!("Database unavailable for {lasted} since the start: {why}"),
         }
     }
 
