@@ -64,6 +64,9 @@ async fn webhook_has_the_state_of_its_delivery(kind: Kind) {
         }
         let page = worker.get("/console/messages?source=pay").await.body;
         assert!(page.contains("Given up <small>1<") && page.contains("Done <small>1<"), "{on_sent}: {page}");
+        worker.get("/status?count=now").await;
+        let page = worker.get("/console").await.body;
+        assert!(page.contains(r#""Dead letters"><a href="/console/dead-letters">1<"#), "{on_sent}: {page}");
         for arguments in [&["explain", "evt_1"][..], &["explain", "--key", "evt_1"], &["explain", "ada"]] {
             let explained = world.printed(arguments).await;
             assert!(explained.contains("0 waiting, 1 dead") && explained.contains("no such sku"), "{explained}");

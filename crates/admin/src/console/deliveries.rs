@@ -30,12 +30,9 @@ pub(super) struct Deliveries {
 impl Deliveries {
     /// Reads those of one Source, or of all.
     pub async fn read(history: &dyn MessageHistory, source: Option<&str>) -> Result<Self, Fault> {
-        let [_, header, ..] = RELAY_HEADERS;
-        let text = format!("{}:{}", json!(header), source.map(|name| json!(name).to_string()).unwrap_or_default());
         let mut found = Self::default();
         for states in [vec![State::Dead], vec![State::Pending, State::Processing]] {
-            let search =
-                Search { text: text.clone(), states, window: WINDOW, limit: FOLLOWED_MAX, ..Search::default() };
+            let search = Search { states, window: WINDOW, limit: FOLLOWED_MAX, ..forwarded_from(source) };
             let result = history.search(Scope::Outbox, &search).await?;
             found.is_cut |= result.next.is_some();
             for row in result.rows {
@@ -47,4 +44,11 @@ impl Deliveries {
         }
         Ok(found)
     }
+}
+
+/// Searches the outbox for the messages of one Source, or of all.
+pub(super) fn forwarded_from(source: Option<&str>) -> Search {
+    let [_, header, ..] = RELAY_HEADERS;
+    let text = format!("{}:{}", json!(header), source.map(|name| json!(name).to_string()).unwrap_or_default());
+    Search { text, ..Search::default() }
 }

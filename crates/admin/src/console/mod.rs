@@ -44,6 +44,7 @@ mod pause;
 mod rates;
 mod repair;
 mod retrying;
+mod sources;
 mod tabs;
 mod ticked;
 mod verdict;

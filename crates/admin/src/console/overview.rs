@@ -6,7 +6,7 @@ use axum::{Extension, extract, response::Html};
 use maud::{Markup, html};
 use queuebox_api::{
     checked,
-    status::{CauseKind, DestinationState, SourceState, SourceStatus},
+    status::{CauseKind, DestinationState},
 };
 use queuebox_core::{
     message::State,
@@ -31,8 +31,8 @@ use crate::{
     replay::destinations as destinations_of,
 };
 
-/// Waiting messages that are counted by destination.
-const WAITING_MAX: u32 = 2_000;
+/// Waiting messages that are counted by destination, or by source.
+pub(super) const WAITING_MAX: u32 = 2_000;
 
 /// `GET /console`.
 pub(super) async fn show(
@@ -48,6 +48,7 @@ pub(super) async fn show(
         console.parts.relay.destinations.iter().all(|it| it.name != group.destination || it.endpoints().is_none())
     });
     let failing_endpoints = super::endpoints::section(&console).await;
+    let sources = super::sources::section(&console, &state, &causes).await;
     let reporting = 1 + state.lease.health.attempts_elsewhere.values().filter(|it| !it.is_empty()).count();
     let content = html! {
         (super::verdict::section(&console, &state, &causes, waiting.as_ref().and_then(Waiting::total)))
@@ -55,8 +56,11 @@ pub(super) async fn show(
         (destinations(&console, &visitor, &state, &causes, waiting.as_ref()))
         (failing_endpoints)
         (super::groups::section(&groups))
-        (sources(&console, &state, &causes))
+        (sources)
         (super::handlers::section(&state.backlog.pull))
+        @if let Some(covered) = console.parts.rates.less_than_a_minute() {
+            p.muted.note { "This worker has just started or reloaded, so rates cover only " (duration(covered.as_secs())) "." }
+        }
         @if reporting < state.lease.workers {
             p.muted.note { "Rates are those of " (reporting) " of " (state.lease.workers) " workers. The others don't report theirs." }
         }
@@ -187,49 +191,6 @@ fn destinations(
                 }
                 @if waiting.is_some_and(|it| it.is_cut) {
                     p.muted.note { "More than " (number(WAITING_MAX.into())) " messages wait. Only the newest of them are counted by destination." }
-                }
-            }
-        }
-    }
-}
-
-fn sources(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
-    let line = |manifest: &checked::Source, own: SourceStatus| {
-        let events = causes::sources::events_of_relay(manifest, state);
-        let source = SourceStatus { messages: events.counts, lag: events.lag, ..own };
-        let is = |kind| causes.iter().any(|cause| cause.is(&[kind], &source.name));
-        let path = |tab| list_path(tab, Some(("source", &source.name)));
-        let outcomes = source.outcomes();
-        let (tone, word) = match source.state {
-            SourceState::Paused => (Tone::Quiet, "Paused"),
-            SourceState::Up if source.rejects_all => (Tone::Bad, "Rejecting"),
-            SourceState::Up if is(CauseKind::SourceSilent) => (Tone::Warning, "Silent"),
-            SourceState::Up if is(CauseKind::SourceLagging) => (Tone::Warning, "Behind"),
-            SourceState::Up => (Tone::Good, "Receiving"),
-            SourceState::Down | SourceState::Unknown => (Tone::Bad, "Down"),
-        };
-        let backlog = state.backlog.inbox.iter().filter(|backlog| backlog.source == source.name);
-        let (pending, dead) = backlog.fold((0, 0), |sum, backlog| (sum.0 + backlog.pending, sum.1 + backlog.dead));
-        html! {
-            tr {
-                th scope="row" { (source.name) span.kind { (source.kind) } }
-                td { (badge(tone, word)) }
-                td.number data-label="Last arrival" { @if let Some(seconds) = source.last_arrival_seconds_ago { a href=(path("")) { (duration(seconds)) " ago" } } @else { "–" } }
-                td.number data-label="At the broker" { @if let Some(lag) = source.lag { (number(lag)) } @else { "–" } }
-                td.number data-label="Waiting" { a href=(path("unfinished")) { (figure(state, pending)) } }
-                td.number data-label="Dead letters" { a href="/console/dead-letters" { (figure(state, dead)) } }
-            }
-            @if !outcomes.is_empty() { tr.reason { td colspan="6" { "Since the running workers started: " (outcomes) } } }
-        }
-    };
-    let statuses = crate::status::sources(&console.parts, state, causes, &[]);
-    html! {
-        @if !console.parts.relay.sources.is_empty() {
-            section {
-                h2 { "Sources" }
-                table.lines {
-                    thead { tr { th scope="col" { "Name" } th scope="col" { "State" } th.number scope="col" { "Last arrival" } th.number scope="col" { "At the broker" } th.number scope="col" { "Waiting" } th.number scope="col" { "Dead letters" } } }
-                    tbody { @for (manifest, own) in console.parts.relay.sources.iter().zip(statuses) { (line(manifest, own)) } }
                 }
             }
         }

@@ -84,6 +84,12 @@ impl Rates {
         RecentAttempts { delivered, failed }
     }
 
+    /// The time that the slots cover, until that is a minute.
+    pub(super) fn less_than_a_minute(&self) -> Option<Duration> {
+        let slots = self.0.lock().by_destination.values().next()?.slots.len();
+        (slots < MINUTE).then(|| SLOT * slots as u32)
+    }
+
     /// The attempts of all workers in each slot, the newest last.
     pub(super) fn of(&self, destination: &str) -> Vec<AttemptCounts> {
         let kept = self.0.lock();

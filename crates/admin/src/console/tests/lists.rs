@@ -188,6 +188,17 @@ async fn the_counts_of_one_page_agree_while_the_last_count_of_the_worker_is_old(
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_overview_says_when_its_rates_cover_less_than_a_minute() {
+    let world = open();
+    for seconds in (0..=60).step_by(10) {
+        world.parts.rates.sample(&world.parts.relay, &world.parts.metrics, &Default::default());
+        let page = get(&world, "/console").await.2;
+        assert_eq!(page.contains(&format!("rates cover only {seconds}s")), seconds < 60, "{page}");
+        tokio::time::advance(std::time::Duration::from_secs(10)).await;
+    }
+}
+
 #[tokio::test]
 async fn the_totals_of_dead_letters_include_those_without_a_destination() {
     let world = open();
