@@ -101,7 +101,10 @@ async fn every_worker_counts_the_rejections_of_all() {
     }
     for pod in &pods {
         let causes = Vec::from_iter(pod.causes("/status").await.into_iter().map(|it| it.message));
-        assert!(causes.len() == 1 && causes[0].starts_with("2 webhooks of Source shop rejected with 401"), "{causes:?}");
+        assert!(
+            causes.len() == 1 && causes[0].starts_with("2 webhooks of Source shop rejected with 401"),
+            "{causes:?}"
+        );
         assert!(causes[0].ends_with("the token is wrong"), "{causes:?}");
     }
     sleep(600 * SECOND).await;
