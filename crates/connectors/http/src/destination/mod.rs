@@ -250,7 +250,7 @@ impl HttpDestination {
         let budget = deliveries.iter().map(|delivery| delivery.time_left).fold(self.timeout, Duration::min);
         let deadline = Instant::now() + budget;
         let mut may_repeat = true;
-        let (answer, credential) = loop {
+        let (mut answer, credential) = loop {
             let progress = Progress::new();
             let exchanged = timeout_at(deadline, self.exchange(endpoint, deliveries, &body, &progress)).await;
             let (answer, credential) = exchanged.map_err(|_| timed_out(&progress, budget))??;
@@ -267,8 +267,10 @@ impl HttpDestination {
         let Some(condition) = &self.success_when else {
             return finish(&endpoint.client, answer, deadline, budget).await.map(|()| status);
         };
-        let judged = Box::pin(timeout_at(deadline, self.judge(&**condition, endpoint, answer, &credential))).await;
-        judged.unwrap_or_else(|_| Err(did_not_end(status, budget))).map(|()| status)
+        // The deadline is for the receiver. The condition has its own limit, in which waiting for a processor does not count.
+        let read = Box::pin(timeout_at(deadline, self.responses.read(&mut answer.body))).await;
+        let (body, _memory) = read.map_err(|_| did_not_end(status, budget))?;
+        Box::pin(self.judge(&**condition, endpoint, answer, body, &credential)).await.map(|()| status)
     }
 
     fn is_success(&self, status: StatusCode) -> bool {
@@ -279,10 +281,10 @@ impl HttpDestination {
         &self,
         condition: &dyn SuccessCondition,
         endpoint: &Endpoint,
-        mut answer: Answer,
+        answer: Answer,
+        body: answer::Kept,
         used: &auth::Used,
     ) -> Result<(), Fault> {
-        let (body, _memory) = self.responses.read(&mut answer.body).await;
         let is_whole = body.is_whole;
         let result = success::judge(condition, &answer.head, &body).await.map_err(|reason| {
             let secrets = [self.secrets(endpoint), used.secrets()].concat();

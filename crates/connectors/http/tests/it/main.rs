@@ -12,5 +12,6 @@ mod outcomes;
 mod peer;
 mod receiving;
 mod senders;
+mod success_condition;
 mod targets;
 mod tls;
