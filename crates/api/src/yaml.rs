@@ -77,7 +77,7 @@ fn split(text: &str) -> Vec<(usize, &str)> {
             (start, first_line) = (offset, number);
         }
         offset += line.len();
-        if line.trim_end() == "..." {
+        if is_end_marker(line) {
             documents.push((first_line, &text[start..offset - line.len()]));
             (start, first_line) = (offset, number + 1);
         }
@@ -91,6 +91,12 @@ fn split(text: &str) -> Vec<(usize, &str)> {
         })
     });
     documents
+}
+
+/// Whether a line is `...`, with or without a comment.
+fn is_end_marker(line: &str) -> bool {
+    let Some(rest) = line.strip_prefix("...") else { return false };
+    rest.trim().is_empty() || (rest.starts_with([' ', '\t']) && rest.trim_start().starts_with('#'))
 }
 
 fn parse(lines_before: usize, text: &str) -> Result<Document, SyntaxError> {
@@ -312,6 +318,7 @@ mod tests {
             "--- # first\n---\na: 1\n---\nnull\n--- ~\n--- # second\nb: 2\n--- # end\n",
             "a: 1\r---\rb: 2\r",
             "a: 1\n...\nb: 2\n...\n",
+            "a: 1\n... # first\nb: 2\n",
             "\u{feff}a: 1\r\n---\r\n\u{feff}b: 2\r\n",
             "{\"a\": 1}\n{\n\t\"b\": 2\n}\n",
             "{\"a\":1}{\"b\":2}",

@@ -17,3 +17,4 @@ mod senders;
 mod single_file;
 mod sources;
 mod table;
+mod yaml_documents;
