@@ -58,6 +58,7 @@ const PROPERTIES: [(&str, Property); 14] = [
 ];
 const HEADERS_FLAG: u16 = 1 << 13;
 const CLUSTER_ID_FLAG: u16 = 1 << 2;
+const UNUSED_FLAGS: u16 = 0b11;
 
 /// Why a value cannot be kept.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
@@ -155,7 +156,7 @@ impl Frames {
 fn properties(mut input: &[u8], given: u16, output: &mut Vec<u8>, mut left_out: Option<String>, is_too_large: bool) {
     let flags_at = output.len();
     output.put_u16(0);
-    let mut kept = 0;
+    let mut kept = given & UNUSED_FLAGS;
     for (index, (name, property)) in PROPERTIES.iter().enumerate() {
         let flag = 0x8000 >> index;
         if given & flag == 0 || flag == CLUSTER_ID_FLAG && left_out.is_some() {

@@ -141,10 +141,8 @@ proptest! {
         damages in vec((any::<prop::sample::Index>(), any::<u8>()), 0..3),
     ) {
         let mut damaged = properties.sent;
-        let (_flags, values) = damaged.split_at_mut(2);
-        prop_assume!(!values.is_empty());
         for (place, byte) in damages {
-            *place.get_mut(values) = byte;
+            *place.get_mut(&mut damaged) = byte;
         }
         let input = content_header(Part::unchanged(&damaged)).sent;
         let output = rewritten(&input, usize::MAX, 0);
@@ -164,4 +162,10 @@ proptest! {
         let has_reason = properties.cluster_id().as_ref().is_some_and(|it| it.as_str().starts_with(UNDECODABLE));
         prop_assert_eq!((properties.headers().is_some(), has_reason), (fits, !fits));
     }
+}
+
+#[test]
+fn flags_of_no_property_stay() {
+    let input = content_header(Part::unchanged(&[0, 0b11])).sent;
+    assert_eq!(rewritten(&input, usize::MAX, 0), input);
 }
