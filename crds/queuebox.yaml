@@ -3790,7 +3790,7 @@ spec:
                           - Text
                           type: string
                         timeout:
-                          description: Longest time that one evaluation may take. Default 100ms.
+                          description: Processor time that one evaluation may use. Default 100ms.
                           maxLength: 32
                           type: string
                           pattern: >-
@@ -4544,7 +4544,7 @@ spec:
                         - Text
                         type: string
                       timeout:
-                        description: Longest time that one evaluation may take. Default 100ms.
+                        description: Processor time that one evaluation may use. Default 100ms.
                         maxLength: 32
                         type: string
                         pattern: >-
@@ -6861,7 +6861,7 @@ spec:
                     - Text
                     type: string
                   timeout:
-                    description: Longest time that one evaluation may take. Default 100ms.
+                    description: Processor time that one evaluation may use. Default 100ms.
                     maxLength: 32
                     type: string
                     pattern: >-
@@ -9897,7 +9897,7 @@ spec:
                     - Text
                     type: string
                   timeout:
-                    description: Longest time that one evaluation may take. Default 100ms.
+                    description: Processor time that one evaluation may use. Default 100ms.
                     maxLength: 32
                     type: string
                     pattern: >-

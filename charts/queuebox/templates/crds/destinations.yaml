@@ -134,7 +134,7 @@ spec:
                         - Text
                         type: string
                       timeout:
-                        description: Longest time that one evaluation may take. Default 100ms.
+                        description: Processor time that one evaluation may use. Default 100ms.
                         maxLength: 32
                         type: string
                         pattern: >-
@@ -2451,7 +2451,7 @@ spec:
                     - Text
                     type: string
                   timeout:
-                    description: Longest time that one evaluation may take. Default 100ms.
+                    description: Processor time that one evaluation may use. Default 100ms.
                     maxLength: 32
                     type: string
                     pattern: >-

@@ -3794,7 +3794,7 @@ spec:
                           - Text
                           type: string
                         timeout:
-                          description: Longest time that one evaluation may take. Default 100ms.
+                          description: Processor time that one evaluation may use. Default 100ms.
                           maxLength: 32
                           type: string
                           pattern: >-

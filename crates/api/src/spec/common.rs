@@ -90,7 +90,7 @@ pub struct TransformSpec {
     /// How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
     /// digits. $rawJson() puts such a string into the result as JSON. Default Json.
     pub payload_as: Option<PayloadAs>,
-    /// Longest time that one evaluation may take. Default 100ms.
+    /// Processor time that one evaluation may use. Default 100ms.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub timeout: Option<DurationText>,
     /// Deepest nesting of one evaluation. Default 100.
