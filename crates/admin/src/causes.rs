@@ -19,7 +19,7 @@ use queuebox_api::{
 };
 use queuebox_core::{Fault, Uuid, message::Consumption, ports::Scope, redact::redact};
 use queuebox_engine::{
-    late::LATE,
+    late::{LATE, Obstacle},
     lease::{COUNT_EVERY, LeaseState},
     outbox::DestinationState,
     worker::{COUNT_BOUND, WorkerState},
@@ -361,6 +361,7 @@ fn paused(destination: &checked::Destination, seen: Option<&DestinationState>) -
 pub(crate) fn destination_state(
     destination: &checked::Destination,
     seen: Option<&DestinationState>,
+    state: &WorkerState,
 ) -> status::DestinationState {
     match seen {
         _ if destination.settings.paused || seen.is_some_and(|seen| seen.is_paused) => status::DestinationState::Paused,
@@ -368,10 +369,21 @@ pub(crate) fn destination_state(
         Some(seen) if seen.held_because.is_some() && seen.breaker == 0 => status::DestinationState::Down,
         Some(seen) if seen.held_because.is_some() => status::DestinationState::BreakerOpen,
         Some(seen) if seen.flow.unavailable.is_some() => status::DestinationState::Down,
+        Some(seen) if outage_elsewhere(seen, state).is_some() => status::DestinationState::BreakerOpen,
         // Every attempt since the last success failed.
         Some(seen) if seen.failing.is_some() => status::DestinationState::Failing,
         _ => status::DestinationState::Up,
     }
+}
+
+/// The error of an outage whose messages are in the lanes of other workers. One worker with all of them would show it.
+pub(crate) fn outage_elsewhere(seen: &DestinationState, state: &WorkerState) -> Option<String> {
+    let mut late =
+        state.late.iter().filter(|it| seen.flow.is_common_outage && it.destination.as_ref() == Some(&seen.name));
+    late.find_map(|it| match &it.obstacle {
+        Some(Obstacle::BreakerOpen { error }) => Some(format!("the attempts of other workers fail: {error}")),
+        _ => None,
+    })
 }
 
 fn destination(destination: &checked::Destination, seen: &DestinationState, state: &WorkerState) -> Option<Cause> {
@@ -379,7 +391,7 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
     let down = |kind: CauseKind, what: &str, why: String| {
         Cause::new(kind, format!("Destination {name} {what}"), why).down(&[&format!("destination.{name}")])
     };
-    match destination_state(destination, Some(seen)) {
+    match destination_state(destination, Some(seen), state) {
         status::DestinationState::Down => Some(down(
             CauseKind::DestinationUnavailable,
             "unavailable",
@@ -388,7 +400,7 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
         status::DestinationState::BreakerOpen => Some(down(
             CauseKind::DestinationBreakerOpen,
             "blocked by its breaker",
-            failures(seen).or_else(|| seen.held_because.clone())?,
+            failures(seen).or_else(|| seen.held_because.clone()).or_else(|| outage_elsewhere(seen, state))?,
         )),
         status::DestinationState::Throttled => {
             let left = words(seen.throttled_until?.saturating_duration_since(Instant::now()));

@@ -161,11 +161,12 @@ fn destinations(parts: &ManagementParts, state: &WorkerState, missing: &[UsedRef
     let view = |destination: &checked::Destination| {
         let found = state.dispatcher.destinations.iter().find(|found| found.name == destination.name);
         let failing = found.and_then(|found| found.failing);
-        let held = found.and_then(causes::held_because).as_deref().map(redact);
+        let held = found.and_then(|it| causes::held_because(it).or_else(|| causes::outage_elsewhere(it, state)));
+        let held = held.as_deref().map(redact);
         let last_error = found.and_then(|found| Some(found.last_failure.as_ref()?.0.clone()));
         let delivered_before = state.lease.health.delivered_before.contains(&destination.name);
         let unproven = state.lease.health.unproven.contains(&destination.name);
-        let state = causes::destination_state(destination, found);
+        let state = causes::destination_state(destination, found, state);
         let is_held = matches!(state, DestinationState::Down | DestinationState::Throttled | DestinationState::Paused);
         DestinationStatus {
             name: destination.name.clone(),

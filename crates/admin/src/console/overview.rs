@@ -145,7 +145,7 @@ fn destinations(
         let slots = console.parts.rates.of(&destination.name);
         let minute = last_minute(&slots);
         let slowdown = seen.and_then(|seen| crate::flow::slowdown(&seen.flow));
-        let (tone, word) = match causes::destination_state(destination, seen) {
+        let (tone, word) = match causes::destination_state(destination, seen, state) {
             DestinationState::Paused => (Tone::Quiet, "Paused"),
             DestinationState::Down => (Tone::Bad, "Unavailable"),
             DestinationState::BreakerOpen => (Tone::Bad, "Blocked by breaker"),

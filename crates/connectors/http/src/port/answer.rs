@@ -102,9 +102,7 @@ impl Answer {
             Self::Encoded => "the body is compressed, but not with gzip; change that at the sender".into(),
             Self::InvalidGzip => "the body is not gzip, although its Content-Encoding says so".into(),
             Self::TransformFailed(_) => "the transform of the Source failed; the response says why".into(),
-            Self::TooSlow(_) => {
-                "an expression of the Source ran out of time or memory; the response says which".into()
-            }
+            Self::TooSlow(_) => "an expression of the Source ran out of time or memory; the response says which".into(),
             Self::RateLimited(_) => "more requests arrive than spec.http.rateLimit of the Source allows".into(),
             Self::StorageFailed => "the database did not store it".into(),
             Self::ShuttingDown => "the worker is stopping".into(),

@@ -82,6 +82,32 @@ async fn judge_repair(seed: u64) -> Result<(), String> {
     no_worker_names(CauseKind::DestinationBreakerOpen, &pods).await
 }
 
+/// Most workers have none of the three keys.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn judge_few_keys(seed: u64) -> Result<(), String> {
+    let (world, database, pods) = start(seed, Trouble::Down).await;
+    for second in 0..80 {
+        database.commit(vec![message(&database, format!("{}-order", second % 3))]);
+        sleep(SECOND).await;
+    }
+    let mut states = Vec::new();
+    for pod in &pods {
+        states.push(pod.status("/status").await.destinations[0].state);
+    }
+    if states.contains(&DestinationState::BreakerOpen) && states.contains(&DestinationState::Up) {
+        return Err(format!("the workers say {states:?}: {world:?}"));
+    }
+    if !world.has_groups && !world.has_batches && !states.contains(&DestinationState::BreakerOpen) {
+        return Err(format!("no breaker is open, so the world proves nothing: {world:?}"));
+    }
+    sleep(40 * SECOND).await;
+    no_worker_names(CauseKind::DestinationBreakerOpen, &pods).await
+}
+
+fn every_worker_shows_an_outage_of_few_keys(tier: Tier) {
+    judge_seeds(tier, 24, judge_few_keys);
+}
+
 fn one_bad_message_is_no_failing_destination(tier: Tier) {
     judge_seeds(tier, 24, judge_bad_message);
 }
@@ -90,7 +116,11 @@ fn end_of_an_outage_blames_no_worker(tier: Tier) {
     judge_seeds(tier, 24, judge_repair);
 }
 
-in_tiers!(all: one_bad_message_is_no_failing_destination, end_of_an_outage_blames_no_worker);
+in_tiers!(
+    all: every_worker_shows_an_outage_of_few_keys,
+    one_bad_message_is_no_failing_destination,
+    end_of_an_outage_blames_no_worker,
+);
 
 #[tokio::test(start_paused = true)]
 async fn every_worker_counts_the_rejections_of_all() {
