@@ -125,6 +125,8 @@ pub struct HealthState {
     pub unproven: BTreeSet<String>,
     /// Those of them to which the workers before that rollout were delivering.
     pub delivered_before: BTreeSet<String>,
+    /// Another worker whose rows wait because its routes are not the newest.
+    pub outdated_elsewhere: Option<String>,
     /// The late messages of the other workers.
     pub late_elsewhere: Vec<LateMessages>,
     /// The attempts of the other workers since their start, by worker and Destination. Earlier releases report none.

@@ -24,6 +24,8 @@ async fn only_other_routes_keep_a_worker_from_dropping_and_it_says_so() {
     world.db.insert_all(rows()).await;
     let is_named = async |wanted| (first.get("/status").await.body.contains("RoutesOutdated") == wanted).then_some(());
     eventually("the outdated worker is named", PATIENCE, || is_named(true)).await;
+    let is_named_there = async || newer.get("/status").await.body.contains("RoutesOutdated").then_some(());
+    eventually("the newer worker names it too", PATIENCE, is_named_there).await;
     newer.process.terminate(PATIENCE).await;
     world.db.wait_states("outbox", &[("sent", 200)]).await;
     eventually("the cause has ended", PATIENCE, || is_named(false)).await;

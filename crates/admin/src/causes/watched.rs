@@ -46,7 +46,8 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
 
 /// Every rollout of new routes has this for a moment, so it makes no worker unhealthy.
 pub(super) fn routes_outdated(state: &WorkerState) -> Option<Cause> {
-    let worker = &state.lease.fence.as_ref().filter(|_| state.dispatcher.has_outdated_routes)?.worker;
+    let own = state.lease.fence.as_ref().filter(|_| state.dispatcher.has_outdated_routes).map(|it| &it.worker);
+    let worker = own.or(state.lease.health.outdated_elsewhere.as_ref())?;
     let why = format!(
         "another worker has newer routes than {worker}, so messages that this one would drop or cannot route block \
          their keys; give it the same manifests, or stop it"

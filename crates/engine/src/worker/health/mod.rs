@@ -231,6 +231,7 @@ impl HealthMonitor {
         own.shares = self.reserve_shares(&Workers { survey, own_name: name, lane_count, is_stored }, now);
         own.receivers = self.compare_receivers(now);
         own.late = self.late_messages();
+        own.has_outdated_routes = self.dispatcher.borrow().has_outdated_routes;
         self.figures.write(&mut own, &self.own, &self.config, self.peers.all().next().is_none(), now);
         if self.config.routes_in_database() {
             let known = self.peers.with_routes_of(survey, name).chain([&self.own]).map(|it| &it.checked_terms);
@@ -353,6 +354,7 @@ impl HealthMonitor {
             impaired: impaired.collect(),
             unproven: names(|it| it.is_unproven),
             delivered_before: names(|it| it.delivered_before),
+            outdated_elsewhere: self.peers.named().find(|(_, it)| it.has_outdated_routes).map(|it| it.0.to_owned()),
             late_elsewhere: self.peers.running().flat_map(Health::late_messages).collect(),
             attempts_elsewhere: self.peers.named().map(|(name, it)| (name.to_owned(), it.attempts.clone())).collect(),
             sources_elsewhere: self.peers.all().flat_map(|it| it.sources.clone()).collect(),

@@ -35,6 +35,9 @@ pub struct Health {
     /// It wakes resting workers when it gives lanes away or stores rows for them. Earlier releases don't.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wakes_others: bool,
+    /// Its rows wait because another worker has newer routes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_outdated_routes: bool,
     /// What fails for it that has worked for another worker.
     pub trouble: Option<String>,
     /// Its Sources and Destinations, without those that are paused.
