@@ -375,7 +375,12 @@ impl InboxObserver for Metrics {
             }
             &InboxEvent::WebhookRefused { source, reason, quotes_body, is_kept } => {
                 let refused = RefusedWebhook { reason: reason.to_owned(), quotes_body, is_kept };
-                self.sources.with(source, |it| Recent::add(&mut it.events.refusals, refused));
+                self.sources.with(source, |it| {
+                    Recent::add(&mut it.events.refusals, refused);
+                    if !is_kept {
+                        it.history.add_refused(jiff::Timestamp::now());
+                    }
+                });
             }
             InboxEvent::WebhooksWaiting { source, count } => {
                 self.sources.with(source, |it| it.events.waiting_webhooks = *count as u64)

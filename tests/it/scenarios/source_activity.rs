@@ -62,8 +62,7 @@ async fn period_of_rejections_outlasts_the_restart_that_repairs_the_secret_on_sq
     let world = world.env("TOKEN", "the-new-token-0123456789abcdef");
     let worker = world.start().await;
     worker.post_with("pay", &login, r#"{"id":3}"#).await.accepted();
-    said(&world, &worker, "explain", &["Source pay rejected every webhook for a time", "redeliver what it sent from"])
-        .await;
+    said(&world, &worker, "explain", &["Source pay has rejected webhooks", "redeliver what it sent from"]).await;
     assert!(!rejects_all(&worker).await);
     world.finish().await;
 }
@@ -80,6 +79,12 @@ async fn every_worker_tells_what_another_has_received_on_postgres() {
     assert!(asked.get("/console").await.body.contains("stored 1"));
     assert_eq!(asked.get("/status").await.json()["sources"][0]["messages"]["stored"], 0, "the operator adds them up");
     assert_eq!(world.db.count("SELECT count(*) FROM queuebox_worker WHERE health LIKE '%of-the-customer%'").await, 0);
+    receiving.post("shop", r#"{"id":3,"total":"4"}"#).await.accepted();
+    receiving.process.terminate(PATIENCE).await;
+    asked.process.terminate(PATIENCE).await;
+    let parts = ["Source shop has rejected webhooks", "redeliver what it sent from"];
+    let next = world.start().await;
+    said(&world, &next, "explain", &parts).await;
     world.finish().await;
 }
 

@@ -64,9 +64,12 @@ fn rejected(name: &str, period: LostWebhooks, is_rejecting: bool) -> Cause {
     let what = if is_rejecting {
         format!("Source {name} has rejected every webhook since its last message")
     } else {
-        format!("Source {name} rejected every webhook for a time")
+        format!("Source {name} has rejected webhooks")
     };
-    let why = format!("the workers' log has the reason, such as a wrong secret; {}", redeliver(period));
+    let why = format!(
+        "the workers' log has the reason, such as a wrong secret or a failing transform; {}",
+        redeliver(period)
+    );
     Cause::new(CauseKind::WebhooksRejected, what, why)
 }
 

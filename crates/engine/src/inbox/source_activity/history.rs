@@ -29,7 +29,7 @@ pub struct History {
     pub last_arrival: Option<Timestamp>,
     /// The recent webhooks that the database did not take.
     pub lost: Option<LostWebhooks>,
-    /// The recent times in which it rejected every webhook, from the first to the last.
+    /// From the first to the last recent time in which it rejected every webhook, or refused one without keeping it.
     pub rejected: Option<LostWebhooks>,
     /// The rejections since the last message.
     rejecting: Option<LostWebhooks>,
@@ -47,6 +47,12 @@ impl History {
         self.expire();
         add_one(&mut self.rejecting, received_at);
         self.keep_rejections();
+    }
+
+    /// Records a verified webhook that was refused and not kept. It is no stray request, even between good ones.
+    pub fn add_refused(&mut self, received_at: Timestamp) {
+        self.expire();
+        add_one(&mut self.rejected, received_at);
     }
 
     /// The rejections since the last message, unless they may be stray requests.
