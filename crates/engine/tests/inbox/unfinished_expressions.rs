@@ -44,7 +44,9 @@ async fn a_slow_attribute_expression_makes_a_dead_letter_that_takes_no_key() {
         world.admit(message(SLOW)).await;
         let dead = world.inbox.only_row();
         assert_eq!((dead.state, dead.row.payload), (State::Dead, SLOW.into()));
-        assert!(dead.last_error.unwrap().starts_with(&format!("rejected: {field}: the expression took longer")));
+        let error = dead.last_error.unwrap();
+        assert!(error.starts_with(&format!("rejected: {field}: the expression took longer")), "{error}");
+        assert!(error.contains("have the message sent again"), "{error}");
         assert_eq!(world.admit(message(SLOW)).await, Admission::Duplicate);
         assert!(matches!(world.admit(message(r#"{"id":"path"}"#)).await, Admission::Stored(_)));
     }

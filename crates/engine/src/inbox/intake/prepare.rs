@@ -156,7 +156,8 @@ impl SourceIntake {
         }
         let attributes = Attributes { key_origin: KeyOrigin::Trusted, ..fitting(config, attributes) };
         let candidate = self.row(received, unread_key(config, received), attributes, received.body.clone());
-        dead(candidate, DeadCode::Rejected, &reason)
+        let cure = "correct that, and have the message sent again, because a replay would lack its keys";
+        dead(candidate, DeadCode::Rejected, &format!("{reason}; {cure}"))
     }
 
     fn unusable(&self, received: Received, problem: &Unusable) -> Prepared {
