@@ -105,6 +105,7 @@ impl NatsDestination {
             return Ok(None);
         }
         let (subject, deadline) = (fixed.unwrap_or(">").to_owned(), Instant::now() + NO_RESPONDERS_LOOK_UP_MAX);
+        let unchecked = |denied| Ok(Some(format!("the stream was not checked: for that, {denied}")));
         let problem = match look_up::stream_of(&link, &subject, deadline).await {
             Found::NoStream if fixed.is_some() => {
                 let domain =
@@ -114,13 +115,16 @@ impl NatsDestination {
                 )));
             }
             Found::Stream(name) if demands_leader && fixed.is_some() => {
-                look_up::problem_of(&link, &name, deadline).await
+                match look_up::problem_of(&link, &name, deadline).await {
+                    Ok(problem) => problem,
+                    Err(denied) => return unchecked(denied),
+                }
             }
             // A leaf node without JetStream passes messages on to streams that it cannot look up.
             Found::Unavailable(reason) if !link.client.server_info().jetstream => return Ok(Some(reason)),
             Found::Unavailable(reason) if demands_leader => Some(reason),
             Found::Forbidden(Denied::Subscribe) => return Err(Error::Deaf),
-            Found::Forbidden(denied) => return Ok(Some(format!("the stream was not checked: for that, {denied}"))),
+            Found::Forbidden(denied) => return unchecked(denied),
             _ if fixed.is_none() => {
                 return Ok(Some("the subject depends on the message, so it was not checked".to_owned()));
             }

@@ -81,8 +81,8 @@ pub enum Error {
         /// Whether the manifest names the subject, so that every message would fail.
         is_fixed: bool,
     },
-    /// The stream, or JetStream as a whole, has no leader.
-    #[error("cannot store messages of subject \"{subject}\": {reason}")]
+    /// The stream, or JetStream as a whole, has no leader. For `doctor`, also a stream that confirms no message.
+    #[error("cannot deliver messages of subject \"{subject}\": {reason}")]
     NoLeader {
         /// Where it was sent.
         subject: String,

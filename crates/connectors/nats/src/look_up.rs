@@ -29,16 +29,21 @@ pub(crate) async fn stream_of(link: &Link, subject: &str, deadline: Instant) -> 
     Found::Unavailable(format!("JetStream has no leader, or is off for this account ({reason})"))
 }
 
-/// Why a stream that exists can store nothing, if that is known.
-pub(crate) async fn problem_of(link: &Link, stream: &str, deadline: Instant) -> Option<String> {
+/// Why a stream that exists can confirm no message, if there is a reason.
+pub(crate) async fn problem_of(link: &Link, stream: &str, deadline: Instant) -> Result<Option<String>, Denied> {
     let asking = link.unless_denied(|it| it.stops("API.STREAM.INFO"), link.context.get_stream(stream));
     let reason = match timeout_at(deadline, asking).await {
-        Ok(Err(_denied)) => return None,
-        Ok(Ok(Ok(found))) if !lacks_leader(found.cached_info().cluster.as_ref()) => return None,
+        Ok(Err(denied)) => return Err(denied),
+        Ok(Ok(Ok(found))) => match found.cached_info() {
+            info if lacks_leader(info.cluster.as_ref()) => NO_LEADER.to_owned(),
+            info if info.config.sealed => "it is sealed, and takes no more messages".to_owned(),
+            info if info.config.no_ack => "it acknowledges no message; set no_ack to false".to_owned(),
+            _ => return Ok(None),
+        },
         Ok(Ok(Err(error))) => error.to_string(),
-        _ => NO_LEADER.to_owned(),
+        Err(_) => NO_LEADER.to_owned(),
     };
-    Some(format!("stream \"{stream}\": {reason}"))
+    Ok(Some(format!("stream \"{stream}\": {reason}")))
 }
 
 pub(crate) fn lacks_leader(cluster: Option<&ClusterInfo>) -> bool {

@@ -18,6 +18,7 @@ mod ordered;
 mod permissions;
 mod raw;
 mod recovery;
+mod warnings;
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -72,8 +73,8 @@ pub struct NatsSource {
     health: Health,
     /// The durable, while it is read.
     reading: Mutex<Option<Consumer<pull::Config>>>,
-    /// Names a filter of the durable that the manifest lacks, or a permission that may be missing.
-    warning: Mutex<Option<String>>,
+    /// Settings of the server that keep messages from the source, or may do so.
+    warnings: Mutex<Vec<String>>,
 }
 
 /// What one connection leaves to the next.
@@ -109,7 +110,7 @@ impl NatsSource {
             health: Health::of("stream", &config.settings.stream),
             config,
             reading: Mutex::default(),
-            warning: Mutex::default(),
+            warnings: Mutex::default(),
         }
     }
 
@@ -128,17 +129,20 @@ impl NatsSource {
     /// Checks the stream, the durable and the permissions. Returns a remark if the durable is missing.
     async fn check_all(&self) -> Result<Option<String>, Error> {
         let link = Link::open(&self.config.connection, CONNECT_TIMEOUT).await?;
-        let looking_up = Box::pin(async { self.has_durable(&self.stream(&link).await?).await });
-        let exists = link.unless_denied(permissions::is_fatal, looking_up).await.map_err(|it| self.error(it))??;
-        if let Some(warning) = permissions::examine(&link, &self.config, exists).await.map_err(|it| self.error(it))? {
-            *self.warning.lock() = Some(warning);
-        }
-        let durable = &self.config.settings.durable;
-        Ok((!exists).then(|| {
-            format!(
-                "durable \"{durable}\" does not exist yet; a worker creates it, and reads the stream from its start"
-            )
-        }))
+        let looking_up = Box::pin(async {
+            let stream = self.stream(&link).await?;
+            self.find_durable(&stream).await.map(|durable| (stream, durable))
+        });
+        let (stream, durable) =
+            link.unless_denied(permissions::is_fatal, looking_up).await.map_err(|it| self.error(it))??;
+        let doubt = permissions::examine(&link, &self.config, durable.is_some()).await.map_err(|it| self.error(it))?;
+        let remark = if durable.is_none() { Some(Box::pin(self.check_room(&link, &stream)).await?) } else { None };
+        let (settings, stream) = (&self.config.settings, &stream.cached_info().config);
+        let mut found = warnings::restrictions(settings, stream, durable.as_ref());
+        found.extend(warnings::risks(settings, stream, durable.as_ref()));
+        found.extend(doubt);
+        *self.warnings.lock() = found;
+        Ok(remark)
     }
 
     /// Finds the durable. After a failed pull, also removes the messages that cannot be parsed.
@@ -531,7 +535,7 @@ impl Receive for Receiver<'_> {
         backoff: &mut Backoff,
         attempts: &mut Attempts,
     ) -> End<Error> {
-        let gaps = GapWatch::new(&self.0.config, &link, intake.as_ref());
+        let gaps = GapWatch::new(self.0, &link, intake.as_ref());
         let receiving = async {
             tokio::select! {
                 never = gaps.keep_checking() => match never {},
@@ -545,6 +549,7 @@ impl Receive for Receiver<'_> {
             self.0.failed(denied)
         });
         *self.0.reading.lock() = None;
+        self.0.warnings.lock().clear();
         link.close().await;
         end
     }
@@ -579,7 +584,7 @@ impl Source for NatsSource {
     }
 
     fn warning(&self) -> Option<String> {
-        self.warning.lock().clone()
+        Some(self.warnings.lock().join("; ")).filter(|all| !all.is_empty())
     }
 
     /// Without unacknowledged messages: those of a worker that crashed are reserved for it until `ackWait` is over.

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use async_nats::jetstream::{
     self, ErrorCode,
-    consumer::{AckPolicy, Consumer, DeliverPolicy, PriorityPolicy, pull},
+    consumer::{self, AckPolicy, Consumer, DeliverPolicy, PriorityPolicy, pull},
     context::{ConsumerInfoErrorKind, GetStreamError, GetStreamErrorKind},
-    stream::{ConsumerCreateStrictErrorKind, Stream},
+    stream::{ConsumerCreateStrictErrorKind, RetentionPolicy, Stream},
 };
+use futures::TryStreamExt;
 
-use super::NatsSource;
+use super::{NatsSource, warnings};
 use crate::{fault::Error, link::Link};
 
 /// Minimum `max_ack_pending` of a durable that is created here: the server's own default.
@@ -19,13 +20,15 @@ pub(super) const ACK_PENDING_MIN: usize = 1000;
 const EXPIRES_MIN: Duration = Duration::from_millis(100);
 
 /// Follows each advice that leads to a new durable.
-const KEEP_THE_DURABLE: &str = "a new durable would read the whole stream again";
+pub(super) const KEEP_THE_DURABLE: &str = "a new durable would read the whole stream again";
 
 impl NatsSource {
     /// Finds the durable, or creates it. The stream must exist.
     pub(super) async fn durable(&self, link: &Link) -> Result<Consumer<pull::Config>, Error> {
         let stream = self.stream(link).await?;
-        if self.has_durable(&stream).await? {
+        let found = self.find_durable(&stream).await?;
+        self.note_restrictions(&stream, found.as_ref());
+        if found.is_some() {
             stream.get_consumer(&self.config.settings.durable).await.map_err(|error| self.error(error))
         } else {
             self.make(&stream).await
@@ -37,32 +40,60 @@ impl NatsSource {
     }
 
     /// An error if the durable exists but is not suitable.
-    pub(super) async fn has_durable(&self, stream: &Stream) -> Result<bool, Error> {
-        *self.warning.lock() = None;
+    pub(super) async fn find_durable(&self, stream: &Stream) -> Result<Option<consumer::Info>, Error> {
         match stream.consumer_info(&self.config.settings.durable).await {
             Ok(info) => {
                 self.check(&info.config).map_err(|reason| self.error(reason))?;
-                self.warn_of_filter(stream, &info.config);
-                Ok(true)
+                Ok(Some(info))
             }
-            Err(error) if error.kind() == ConsumerInfoErrorKind::NotFound => Ok(false),
+            Err(error) if error.kind() == ConsumerInfoErrorKind::NotFound => Ok(None),
             Err(error) => Err(self.error(error)),
         }
     }
 
-    /// A durable keeps its filter when `filterSubject` is removed from the manifest.
-    fn warn_of_filter(&self, stream: &Stream, found: &jetstream::consumer::Config) {
-        if self.config.settings.filter_subject.is_some() || has_all_subjects(found, &stream.cached_info().config) {
-            return;
+    /// Replaces the warnings of the source, and logs those that are new.
+    pub(super) fn note_restrictions(&self, stream: &Stream, durable: Option<&consumer::Info>) {
+        let now = warnings::restrictions(&self.config.settings, &stream.cached_info().config, durable);
+        let before = std::mem::replace(&mut *self.warnings.lock(), now.clone());
+        for warning in now.iter().filter(|it| !before.contains(it)) {
+            tracing::warn!(stream = self.config.settings.stream, "{warning}");
         }
-        let warning = format!(
-            "durable \"{}\" delivers only {}, but the manifest has no filter; set nats.filterSubject, or edit the \
-             durable to remove its filter ({KEEP_THE_DURABLE})",
-            self.config.settings.durable,
-            filters(found).join(", ")
+    }
+
+    /// Returns a remark on the missing durable, or an error if its stream has no room for it.
+    pub(super) async fn check_room(&self, link: &Link, stream: &Stream) -> Result<String, Error> {
+        let (settings, info) = (&self.config.settings, stream.cached_info());
+        let count = info.state.consumer_count;
+        if usize::try_from(info.config.max_consumers).is_ok_and(|max| max > 0 && count >= max) {
+            return Err(self.error("it cannot be created, because the stream has reached its max_consumers"));
+        }
+        let remark = format!(
+            "durable \"{}\" does not exist yet; a worker will try to create it, and read the stream from its start",
+            settings.durable
         );
-        tracing::warn!(stream = self.config.settings.stream, "{warning}");
-        *self.warning.lock() = Some(warning);
+        if info.config.retention != RetentionPolicy::WorkQueue || count == 0 {
+            return Ok(remark);
+        }
+        let listing = stream.consumers().try_collect::<Vec<_>>();
+        let others = match link.unless_denied(|it| it.stops("API.CONSUMER.LIST"), listing).await {
+            Ok(others) => others.map_err(|error| self.error(error))?,
+            Err(denied) => {
+                return Ok(format!(
+                    "{remark}; the other consumers of the work queue were not checked: for that, {denied}"
+                ));
+            }
+        };
+        let own = settings.filter_subject.as_deref().unwrap_or(">");
+        for other in others {
+            let theirs = filters(&other.config);
+            if theirs.is_empty() || theirs.iter().any(|filter| overlap(filter, own)) {
+                return Err(self.error(format!(
+                    "it cannot be created: the stream is a work queue, and consumer \"{}\" has some of its subjects",
+                    other.name
+                )));
+            }
+        }
+        Ok(remark)
     }
 
     fn no_stream(&self, link: &Link, error: &GetStreamError) -> Error {
@@ -88,7 +119,7 @@ impl NatsSource {
         }
     }
 
-    fn check(&self, found: &jetstream::consumer::Config) -> Result<(), String> {
+    fn check(&self, found: &consumer::Config) -> Result<(), String> {
         if found.deliver_subject.is_some() {
             return Err("it is a push consumer; a pull consumer is needed".to_owned());
         }
@@ -152,13 +183,25 @@ fn exceeds_ack_limit(error: &ConsumerCreateStrictErrorKind) -> bool {
 }
 
 /// The subjects to which a durable is limited.
-pub(super) fn filters(durable: &jetstream::consumer::Config) -> Vec<&str> {
+pub(super) fn filters(durable: &consumer::Config) -> Vec<&str> {
     let all = durable.filter_subjects.iter().chain([&durable.filter_subject]);
     all.map(String::as_str).filter(|filter| !matches!(*filter, "" | ">")).collect()
 }
 
+/// Whether some subject matches both patterns.
+pub(super) fn overlap(left: &str, right: &str) -> bool {
+    let (mut left, mut right) = (left.split('.'), right.split('.'));
+    loop {
+        match (left.next(), right.next()) {
+            (None, None) | (Some(">"), Some(_)) | (Some(_), Some(">")) => return true,
+            (Some(one), Some(other)) if one == other || one == "*" || other == "*" => {}
+            _ => return false,
+        }
+    }
+}
+
 /// Whether the filters of a durable, if any, name every subject of its stream.
-pub(super) fn has_all_subjects(durable: &jetstream::consumer::Config, stream: &jetstream::stream::Config) -> bool {
+pub(super) fn has_all_subjects(durable: &consumer::Config, stream: &jetstream::stream::Config) -> bool {
     let (filters, subjects) = (filters(durable), &stream.subjects);
     filters.is_empty() || (!subjects.is_empty() && subjects.iter().all(|subject| filters.contains(&subject.as_str())))
 }

@@ -20,8 +20,8 @@ use queuebox_core::ports::Intake;
 use serde_json::json;
 use tokio::{sync::Mutex, time::sleep};
 
-use super::durable::has_all_subjects;
-use crate::{config::SourceConfig, link::Link};
+use super::{NatsSource, durable::has_all_subjects};
+use crate::link::Link;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
@@ -74,9 +74,9 @@ impl Progress {
     }
 }
 
-/// Looks for gaps during one connection.
+/// Looks for gaps during one connection, and keeps the warnings of the source up to date.
 pub(super) struct GapWatch<'a> {
-    config: &'a SourceConfig,
+    source: &'a NatsSource,
     link: &'a Link,
     intake: &'a dyn Intake,
     /// The progress at the last check.
@@ -84,8 +84,8 @@ pub(super) struct GapWatch<'a> {
 }
 
 impl<'a> GapWatch<'a> {
-    pub fn new(config: &'a SourceConfig, link: &'a Link, intake: &'a dyn Intake) -> Self {
-        Self { config, link, intake, last: Mutex::default() }
+    pub fn new(source: &'a NatsSource, link: &'a Link, intake: &'a dyn Intake) -> Self {
+        Self { source, link, intake, last: Mutex::default() }
     }
 
     pub async fn keep_checking(&self) -> Infallible {
@@ -98,7 +98,7 @@ impl<'a> GapWatch<'a> {
     /// Reports a gap since the last check. Receiving needs the same server and database, and reports their failures.
     pub async fn check(&self) {
         if let Err(error) = Box::pin(self.try_check()).await {
-            tracing::debug!(stream = self.config.settings.stream, %error, "cannot look for deleted messages");
+            tracing::debug!(stream = self.source.config.settings.stream, %error, "cannot look for deleted messages");
         }
     }
 
@@ -109,15 +109,16 @@ impl<'a> GapWatch<'a> {
             None => self.intake.position().await?.as_deref().and_then(Progress::parse),
         };
         // The stream comes first, so that a message that is delivered and deleted in between is no gap.
-        let stream = self.link.context.get_stream(&self.config.settings.stream).await?;
-        let durable = stream.consumer_info(&self.config.settings.durable).await?;
+        let stream = self.link.context.get_stream(&self.source.config.settings.stream).await?;
+        let durable = stream.consumer_info(&self.source.config.settings.durable).await?;
         if crate::look_up::lacks_leader(durable.cluster.as_ref()) {
             return Ok(());
         }
+        self.source.note_restrictions(&stream, Some(&durable));
         let now = Progress::of(stream.cached_info(), &durable);
         let gap = find_gap(before.as_ref(), stream.cached_info(), &durable, last.is_none());
         if let Some(gap) = &gap {
-            self.intake.report_gap(&format!("stream \"{}\" {gap}", self.config.settings.stream));
+            self.intake.report_gap(&format!("stream \"{}\" {gap}", self.source.config.settings.stream));
         }
         if before.as_ref().is_some_and(|before| starts_again(before, stream.cached_info(), &durable)) {
             self.intake.report_rereading(&format!(

@@ -17,16 +17,16 @@ use queuebox_testkit::{Nats, with};
 use crate::support::{self, Direct};
 
 /// A stream of its own, and the intake of its Source.
-struct World {
-    server: Nats,
-    direct: Direct,
-    name: String,
-    stream: Stream,
-    intake: Arc<FakeIntake>,
+pub struct World {
+    pub server: Nats,
+    pub direct: Direct,
+    pub name: String,
+    pub stream: Stream,
+    pub intake: Arc<FakeIntake>,
 }
 
 impl World {
-    async fn with(config: Config) -> Self {
+    pub async fn with(config: Config) -> Self {
         let server = support::server().await;
         let (name, direct) = (server.prefix(), Direct::connect(&server.url()).await);
         let config = Config { name: name.clone(), subjects: vec![format!("{name}.>")], ..config };
@@ -34,17 +34,17 @@ impl World {
         Self { server, direct, name, stream, intake: FakeIntake::new() }
     }
 
-    async fn publish(&self, numbers: Range<usize>) {
+    pub async fn publish(&self, numbers: Range<usize>) {
         for number in numbers {
             self.direct.publish(&format!("{}.a", self.name), HeaderMap::new(), number.to_string().into_bytes()).await;
         }
     }
 
-    fn source(&self, durable: &str) -> SourceConfig {
+    pub fn source(&self, durable: &str) -> SourceConfig {
         with(support::source(self.server.port(), &self.name), |it| it.settings.durable = durable.to_owned())
     }
 
-    async fn read_all(&self, config: SourceConfig) {
+    pub async fn read_all(&self, config: SourceConfig) {
         let durable = config.settings.durable.clone();
         let running = Running::start(Arc::new(NatsSource::new(config)), self.intake.clone());
         running.is_up().await;
@@ -54,7 +54,7 @@ impl World {
     }
 }
 
-fn durable(name: &str) -> pull::Config {
+pub fn durable(name: &str) -> pull::Config {
     pull::Config { durable_name: Some(name.to_owned()), ..pull::Config::default() }
 }
 

@@ -15,4 +15,5 @@ mod odd_headers;
 mod passwords;
 mod permissions;
 mod refusals;
+mod stream_settings;
 mod undecodable;

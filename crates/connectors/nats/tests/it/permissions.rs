@@ -211,3 +211,26 @@ async fn a_missing_permission_of_a_destination_is_named() {
     destination.probe().await.unwrap();
     destination.publish(row(0)).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_that_the_user_may_not_look_at_is_not_checked() {
+    let shop = Shop::start(&without("$JS.API.STREAM.INFO.SHOP"), "").await;
+    let destination = shop.destination("shop.order");
+    let remark = destination.examine().await.unwrap().unwrap();
+    assert!(remark.contains("not checked") && remark.ends_with("$JS.API.STREAM.INFO.SHOP"), "{remark}");
+    destination.publish(row(0)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn consumers_that_the_user_may_not_list_are_not_checked() {
+    use async_nats::jetstream::stream::{Config, RetentionPolicy};
+
+    let shop = Shop::start(permissions_of_the_guide(), "").await;
+    shop.direct.context.delete_stream("RETURNS").await.unwrap();
+    let (name, subjects) = ("RETURNS".to_owned(), vec!["returns.>".to_owned()]);
+    let queue = Config { name, subjects, retention: RetentionPolicy::WorkQueue, ..Config::default() };
+    let queue = shop.direct.context.create_stream(queue).await.unwrap();
+    queue.create_consumer(crate::durables::durable("other")).await.unwrap();
+    let remark = NatsSource::new(shop.source()).examine().await.unwrap().unwrap();
+    assert!(remark.contains("not checked") && remark.ends_with("$JS.API.CONSUMER.LIST.RETURNS"), "{remark}");
+}
