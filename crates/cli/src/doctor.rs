@@ -256,11 +256,8 @@ async fn probe(name: &str, port: Arc<dyn Destination>) -> Finding {
         finding.level = Level::Warning;
         finding.fix = Some("sending may be denied too: allow that action, or try `queuebox send`".to_owned());
     }
-    if finding.level == Level::Ok
-        && let Some(warning) = port.warning().await
-    {
-        finding.level = Level::Warning;
-        finding.detail = if finding.detail == CONNECTED { warning } else { format!("{}; {warning}", finding.detail) };
+    if finding.level == Level::Ok {
+        finding = with_warning(finding, port.warning().await);
     }
     port.close().await;
     finding
@@ -275,12 +272,16 @@ async fn sources(loaded: &Loaded) -> Vec<Finding> {
     let examine = async |broker: &BrokerSource| {
         let check = format!("source {}", broker.intake.name);
         let found = examined(&check, ("Source", "broker"), CONNECTED, broker.source.examine()).await;
-        match broker.source.warning() {
-            Some(warning) => finding(&check, Level::Warning, &warning, None),
-            None => found,
-        }
+        with_warning(found, broker.source.warning())
     };
     join_all(sources.brokers.iter().map(examine)).await
+}
+
+/// Adds a connector's warning to what its examination has found. An error stays as it is.
+fn with_warning(found: Finding, warning: Option<String>) -> Finding {
+    let Some(warning) = warning.filter(|_| found.level != Level::Error) else { return found };
+    let detail = if found.detail == CONNECTED { warning } else { format!("{}; {warning}", found.detail) };
+    Finding { level: Level::Warning, detail: redact(&detail), ..found }
 }
 
 const CONNECTED: &str = "connected; everything that the manifest names exists";
