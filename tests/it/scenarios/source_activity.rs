@@ -141,7 +141,7 @@ async fn lag_gap_and_filter_of_a_durable_are_named_on_nats() {
     said(&world, &worker, "explain", &["Received messages not stored"]).await;
     line.publish(&Message::numbered(2..100)).await;
     worker.wait_metric("queuebox_source_lag_messages", &[], |lag| lag == 50.0).await;
-    said(&world, &worker, "explain", &["has deleted the sequences", "Source in gets only some messages"]).await;
+    said(&world, &worker, "explain", &["has deleted the sequences", "Source in does not get all messages"]).await;
     lock.commit().await;
     testkit::eventually("health", PATIENCE, async || (worker.get("/health/ready").await.status == 200).then_some(()))
         .await;

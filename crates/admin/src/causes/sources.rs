@@ -104,7 +104,7 @@ fn rereading(name: &str, rereadings: &Recent<String>) -> Cause {
 }
 
 fn restricted(name: &str, warning: &str) -> Cause {
-    Cause::new(CauseKind::SourceRestricted, format!("Source {name} gets only some messages"), warning)
+    Cause::new(CauseKind::SourceRestricted, format!("Source {name} does not get all messages"), warning)
 }
 
 fn unmatched_path(name: &str, field: &str, messages: u64) -> Cause {
