@@ -16,10 +16,6 @@ const TARGET_AGE_SECONDS: u64 = 30;
 /// The operator asks for more workers within this time after the outage.
 const REACTION_MAX: Duration = Duration::from_secs(120);
 
-async fn wanted_workers(team: &Team) -> i64 {
-    team.node.get_object(&team.namespace, "deployment/shop-relay").await["spec"]["replicas"].as_i64().unwrap()
-}
-
 #[tokio::test]
 async fn the_backlog_after_an_outage_gets_workers_until_it_is_gone() {
     let team = Team::new("the backlog after an outage").await;
@@ -42,16 +38,16 @@ async fn the_backlog_after_an_outage_gets_workers_until_it_is_gone() {
         number("pending") >= 10_000 && number("oldestSeconds") > 2 * TARGET_AGE_SECONDS
     };
     team.node.wait_object(&team.namespace, "relay/shop", is_above_both_targets).await;
-    assert_eq!(wanted_workers(&team).await, 1, "more workers would not help during the outage");
+    assert_eq!(team.wanted_workers().await, 1, "more workers would not help during the outage");
 
     team.receiver.restart().await;
     let returned = Instant::now();
-    let has_more = || async { (wanted_workers(&team).await > 1).then_some(()) };
+    let has_more = || async { (team.wanted_workers().await > 1).then_some(()) };
     testkit::eventually("the operator asks for more workers", REACTION_MAX, has_more).await;
     eprintln!("more workers after {:.0?} and {} messages", returned.elapsed(), team.receiver.count());
     let mut most = 2;
     while team.receiver.count() < MESSAGES {
-        let wanted = wanted_workers(&team).await;
+        let wanted = team.wanted_workers().await;
         assert!(wanted >= most, "{most} workers became {wanted} after {} messages", team.receiver.count());
         assert!(returned.elapsed() < 2 * PATIENCE, "only {} messages have arrived", team.receiver.count());
         most = wanted;

@@ -16,6 +16,7 @@ mod prober;
 mod relays;
 mod renaming;
 mod rollouts;
+mod soak;
 mod stalled;
 mod team;
 mod terminal;

@@ -180,7 +180,7 @@ impl Prober {
 }
 
 /// Key and number of a request.
-fn numbered(request: &Recorded) -> (String, u64) {
+pub fn numbered(request: &Recorded) -> (String, u64) {
     let body = request.json();
     (body["key"].as_str().unwrap().to_owned(), body["n"].as_u64().unwrap())
 }
@@ -195,12 +195,16 @@ fn seen(requests: &[Recorded]) -> BTreeMap<String, BTreeSet<u64>> {
 }
 
 /// `accepted`: for each key how many, numbered from 1. `arrivals`: key and number in the order in which they came.
-fn judge(accepted: &BTreeMap<String, u64>, arrivals: &[(String, u64)]) -> Verdict {
+pub fn judge(accepted: &BTreeMap<String, u64>, arrivals: &[(String, u64)]) -> Verdict {
+    let mut by_key: BTreeMap<&String, Vec<u64>> = BTreeMap::new();
+    for (key, number) in arrivals {
+        by_key.entry(key).or_default().push(*number);
+    }
     let mut verdict = Verdict::default();
     for (key, count) in accepted {
         verdict.accepted += usize::try_from(*count).unwrap();
         let mut known = BTreeSet::new();
-        for (_, number) in arrivals.iter().filter(|(of, _)| of == key) {
+        for number in by_key.get(key).into_iter().flatten() {
             if known.contains(number) {
                 verdict.duplicates += 1;
                 continue;

@@ -37,8 +37,14 @@ impl Team {
 
     /// A team on this node, whatever runs there.
     pub async fn on(node: Node, name: &'static str) -> Team {
+        Team::with_postgres(node, name, &[]).await
+    }
+
+    /// [`Team::on`], with these settings of its PostgreSQL server.
+    pub async fn with_postgres(node: Node, name: &'static str, settings: &[(&str, &str)]) -> Team {
         let (addresses, rules) = (format!("127.0.0.1,{HOST}"), "host all all 0.0.0.0/0 scram-sha-256\n");
-        let postgres = testkit::private_postgres_with(&[("listen_addresses", &addresses), ("pg_hba", rules)]).await;
+        let settings = [&[("listen_addresses", addresses.as_str()), ("pg_hba", rules)], settings].concat();
+        let postgres = testkit::private_postgres_with(&settings).await;
         let database = postgres.fresh_database_name().await;
         postgres.psql(&database, &format!("CREATE ROLE {ROLE} LOGIN PASSWORD 'one'")).await;
         postgres
@@ -143,16 +149,25 @@ impl Team {
         .await;
     }
 
+    /// The number of workers that the operator asks for.
+    pub async fn wanted_workers(&self) -> i64 {
+        self.node.get_object(&self.namespace, "deployment/shop-relay").await["spec"]["replicas"].as_i64().unwrap()
+    }
+
     /// The worker pods.
     pub async fn pods(&self) -> Vec<Value> {
         self.node.list(&self.namespace, "pod", "queuebox.io/relay=shop").await
     }
 
+    /// Where this machine reaches the Source `hooks`.
+    pub async fn source_url(&self) -> String {
+        let service = self.node.get_object(&self.namespace, "service/shop-relay").await;
+        format!("http://{}:8080/inbox/hooks", service["spec"]["clusterIP"].as_str().unwrap())
+    }
+
     /// Starts the load: rows in the outbox, and requests to the Source when there is one.
     pub async fn probe(&self) -> Prober {
-        let address = self.node.get_object(&self.namespace, "service/shop-relay").await;
-        let address = address["spec"]["clusterIP"].as_str().unwrap().to_owned();
-        Prober::start(self.db.clone(), self.receiver.clone(), format!("http://{address}:8080/inbox/hooks"))
+        Prober::start(self.db.clone(), self.receiver.clone(), self.source_url().await)
     }
 
     /// Ends the load and judges; the test is over.

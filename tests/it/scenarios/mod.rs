@@ -157,7 +157,7 @@ mod sender_needs;
 #[cfg(feature = "all")]
 pub mod senders;
 #[cfg(feature = "all")]
-mod soak;
+pub mod soak;
 #[cfg(feature = "all")]
 mod source_activity;
 #[cfg(feature = "all")]
