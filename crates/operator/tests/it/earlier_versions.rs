@@ -120,3 +120,18 @@ async fn a_field_that_an_older_crd_hides_stays_with_the_workers() {
     assert_eq!(running(&world).await, before);
     operator.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_source_gets_its_status_under_a_crd_without_the_url() {
+    let world = World::on(queuebox_testkit::private_kubernetes().await).await;
+    let mut older = queuebox_api::crd::crd(Kind::Source);
+    let fields = older.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status/properties").unwrap();
+    fields.as_object_mut().unwrap().shift_remove("url").unwrap();
+    let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/sources.queuebox.io";
+    world.kubernetes.api("PATCH", path, Some(older)).await;
+    world.shop().await;
+    let operator = world.operator().await;
+    let source = world.condition("sources", "hooks", "Accepted", "True", "Accepted").await;
+    assert_eq!(source["status"].get("url"), None);
+    operator.stop().await;
+}
