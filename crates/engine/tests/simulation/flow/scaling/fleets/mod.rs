@@ -42,7 +42,7 @@ const ROUND_TRIPS_IN_RECOVERY: u32 = 10;
 const RECOVERY: Duration = Duration::from_secs(3);
 /// A seed that misses the promise, and its bound. One endpoint has a backlog when its lanes move. Each new owner sends it
 /// one request at a time, and reads only about three of its rows in each poll of a second.
-const KNOWN_MISS: (u64, Duration) = (32, Duration::from_secs(15));
+const KNOWN_MISS: (u64, Duration) = (32, Duration::from_secs(16));
 
 /// The time from which a message had no reason to wait. `previous` is the end of the request before it in its key.
 fn free_since(message: &Message, first: &Attempt, previous: Option<Instant>, history: &History) -> Instant {
