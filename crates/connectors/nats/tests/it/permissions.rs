@@ -1,6 +1,9 @@
 //! A user with the permissions that the guide lists, and one who lacks one of them.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
 use async_nats::HeaderMap;
 use queuebox_conformance::source::{FakeIntake, Running, until};
@@ -15,8 +18,11 @@ use crate::support::{self, Direct, publish_raw, row};
 
 const ACK: &str = "$JS.ACK.RETURNS.shop.>";
 
+static GUIDE: LazyLock<String> =
+    LazyLock::new(|| std::fs::read_to_string(queuebox_testkit::workspace_root().join("docs/guide/nats.md")).unwrap());
+
 fn permissions_of_the_guide() -> &'static str {
-    let (_, section) = include_str!("../../../../../docs/guide/nats.md").split_once("## Permissions").unwrap();
+    let (_, section) = GUIDE.split_once("## Permissions").unwrap();
     section.split_once("```text\n").unwrap().1.split_once("```").unwrap().0
 }
 
@@ -182,7 +188,7 @@ async fn a_source_that_may_not_acknowledge_stays_down_until_it_may() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_second_form_of_acknowledgements_is_enough_where_the_server_uses_it() {
     let second_form = "$JS.ACK.*.*.RETURNS.shop.>";
-    assert!(include_str!("../../../../../docs/guide/nats.md").contains(second_form));
+    assert!(GUIDE.contains(second_form));
     let permissions = permissions_of_the_guide().replace(ACK, second_form);
     let shop = Shop::start(&permissions, "feature_flags { js_ack_fc_v2: true }").await;
     let source = Arc::new(NatsSource::new(shop.source()));
