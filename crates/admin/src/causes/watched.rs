@@ -49,7 +49,7 @@ pub(super) fn routes_outdated(state: &WorkerState) -> Option<Cause> {
     let own = state.lease.fence.as_ref().filter(|_| state.dispatcher.has_outdated_routes).map(|it| &it.worker);
     let worker = own.or(state.lease.health.outdated_elsewhere.as_ref())?;
     let why = format!(
-        "another worker has newer routes than {worker}, so messages that this one would drop or cannot route block \
+        "worker {worker} has older routes than another, so messages that it would drop or cannot route block \
          their keys; give it the same manifests, or stop it"
     );
     Some(Cause::new(CauseKind::RoutesOutdated, "Routes outdated", why))
