@@ -106,6 +106,22 @@ async fn a_destination_with_a_wrong_port() {
     pipeline.heal(prober).await;
 }
 
+/// The prober goes on sending to the old port.
+#[tokio::test]
+async fn a_wrong_route_next_to_a_new_port_for_webhooks() {
+    let pipeline = Pipeline::new(Team::new("a wrong route and a new port").await);
+    let mut spec = pipeline.good[RELAY]["spec"].clone();
+    spec["http"] = json!({"port": 8282});
+    spec["routes"][0]["topics"] = json!(["typo.**"]);
+    let prober = pipeline.fail(RELAY, "/spec", spec, "the old workers keep running").await;
+    let team = &pipeline.team;
+    let source = team.node.get_object(&team.namespace, "source/hooks").await;
+    assert_eq!(source["status"]["url"], format!("http://shop-relay.{}.svc:8080/inbox/hooks", team.namespace));
+    let service = team.node.get_object(&team.namespace, "service/shop-relay").await;
+    assert_eq!(service["spec"]["ports"][0]["port"], 8080);
+    pipeline.heal(prober).await;
+}
+
 #[tokio::test]
 async fn an_image_without_the_ca() {
     let (mut team, authority) = (Team::new("an image without the CA").await, Authority::new());

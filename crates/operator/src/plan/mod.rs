@@ -225,7 +225,6 @@ fn objects(
     let configuration = &*configured(settings);
     let pod = workload::pod(settings, &configuration.relay.pod);
     let has_other_tables = view.has_other_tables(now);
-    let has_data_service = written.has_data_service(seen);
     let wanted = Workload {
         seen,
         configuration,
@@ -233,7 +232,8 @@ fn objects(
         replicas,
         settings,
         deployment,
-        has_data_service,
+        webhook_port: written.webhook_port(seen),
+        has_run: view.rollout(now).has_run,
         has_other_tables,
         choice: None,
     };

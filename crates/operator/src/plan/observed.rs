@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, ServiceSpec};
 use queuebox_api::Kind;
 
 use super::{
     fleet::Turn,
     group::Key,
     names,
-    object_view::ObjectView,
+    object_view::{ObjectView, from_json},
     release::Release,
     sample::Sample,
     workload::{Desired, Owned},
@@ -59,10 +59,13 @@ impl Observed {
         self.owned.get(&kind).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// Whether a Relay has its Service for webhooks, and nobody has deleted that.
-    pub(super) fn has_data_service(&self, relay: &ObjectView) -> bool {
+    /// The port of a Relay's Service for webhooks, unless that is missing or being deleted.
+    pub(super) fn webhook_port(&self, relay: &ObjectView) -> Option<u16> {
         let name = names::workload(relay.name());
-        self.owned(Owned::Service).iter().any(|it| it.name() == name && it.is_of(relay) && !it.is_deleting())
+        let mut services = self.owned(Owned::Service).iter();
+        let service = services.find(|it| it.name() == name && it.is_of(relay) && !it.is_deleting())?;
+        let ports = from_json::<ServiceSpec>(service.spec()).ports?;
+        ports.iter().find(|it| it.name.as_deref() == Some(names::DATA_PORT))?.port.try_into().ok()
     }
 
     /// The Deployment of a Relay.

@@ -18,7 +18,7 @@ use crate::plan::{
     group::{Key, Outcome},
     health::Health,
     names,
-    object_view::ObjectView,
+    object_view::{ObjectView, from_json},
     reason,
     rollout::{Rollout, Step},
     sync_waves,
@@ -140,12 +140,16 @@ pub fn source(
         conditions: Some(conditions.list()),
         kind: SourceConnector::kind_in(seen.spec()).map(str::to_owned),
         consumption: Some(consumption.to_owned()),
-        url: view.and_then(|view| webhook_url(seen, view)),
+        url: view.and_then(|view| webhook_url(seen, view, now)),
     }
 }
 
-/// The address of an HTTP Source in the workers' configuration, which leaves out a change that was refused.
-fn webhook_url(seen: &ObjectView, view: &RelayView<'_>) -> Option<String> {
+/// The address at which the workers serve an HTTP Source. A change shows only when its rollout has ended.
+fn webhook_url(seen: &ObjectView, view: &RelayView<'_>, now: Timestamp) -> Option<String> {
+    let shown = from_json::<SourceStatus>(seen.status()).url;
+    if shown.is_some() && !view.rollout(now).has_run {
+        return shown;
+    }
     let relay = view.checked()?;
     let source = relay.sources.iter().find(|it| it.name == seen.name())?;
     let SourceConnector::Http(http) = &source.connector else { return None };

@@ -256,7 +256,8 @@ fn fields_of_a_later_kubernetes_reach_the_pods() {
         replicas: 1,
         settings: &settings,
         deployment: None,
-        has_data_service: false,
+        webhook_port: None,
+        has_run: false,
         has_other_tables: false,
         choice: None,
     };

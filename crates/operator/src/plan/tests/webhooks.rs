@@ -54,3 +54,36 @@ fn a_refused_path_is_not_shown() {
     reconcile(&mut observed);
     assert_eq!(*observed.sources[0].at("/status/url"), Value::Null);
 }
+
+/// The port of the Service and the URL of the Source, after a reconcile.
+fn address(observed: &mut Observed) -> (i64, &str) {
+    reconcile(observed);
+    let service = observed.owned(Owned::Service).iter().find(|it| it.name() == "shop-relay").unwrap();
+    (service.number("/spec/ports/0/port"), observed.sources[0].text("/status/url"))
+}
+
+fn run_workers(observed: &mut Observed) {
+    roll_out(observed);
+    say(observed, working("Up", 0, 0.0), at(0));
+}
+
+/// A rollout may be blocked for days, and senders reach the old workers meanwhile.
+#[test]
+fn the_address_changes_only_when_the_new_workers_run() {
+    let mut observed = namespace(relay(json!({})));
+    observed.sources.push(webhook());
+    reconcile(&mut observed);
+    run_workers(&mut observed);
+    let old = (8080, "http://shop-relay.team.svc:8080/inbox/a");
+    assert_eq!(address(&mut observed), old);
+
+    observed.relays[0].body["spec"]["http"] = json!({"port": 8282});
+    observed.sources[0].body["spec"]["http"]["path"] = json!("/b");
+    assert_eq!(address(&mut observed), old);
+    let status = &mut observed.owned.get_mut(&Owned::Deployment).unwrap()[0].body["status"];
+    status["replicas"] = json!(2);
+    assert_eq!(address(&mut observed), old, "the new worker is not ready");
+
+    run_workers(&mut observed);
+    assert_eq!(address(&mut observed), (8282, "http://shop-relay.team.svc:8282/inbox/b"));
+}

@@ -115,8 +115,10 @@ pub struct Workload<'a> {
     pub settings: &'a Settings,
     /// The current Deployment.
     pub deployment: Option<&'a DeploymentView<'a>>,
-    /// Whether the Service for webhooks exists.
-    pub has_data_service: bool,
+    /// The current port of the Service for webhooks, if that exists.
+    pub webhook_port: Option<u16>,
+    /// Whether the configuration has run on all workers.
+    pub has_run: bool,
     /// Whether its rollout is blocked because the old workers use other tables.
     pub has_other_tables: bool,
     /// What the upgrade allows. `None` while that is being decided.
@@ -138,7 +140,7 @@ impl Workload<'_> {
         objects.push(self.management_service());
         let has_webhooks = self.relay().sources.iter().any(|source| source.connector.kind() == "http");
         // A load balancer that is created again gets another address.
-        if has_webhooks || (self.has_data_service && controls.service.is_some()) {
+        if has_webhooks || (self.webhook_port.is_some() && controls.service.is_some()) {
             objects.push(self.data_service(&controls.service.unwrap_or_default()));
         }
         // These two follow the current Relay, because they are not part of the workers' configuration.

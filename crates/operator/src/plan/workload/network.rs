@@ -20,6 +20,8 @@ impl Workload<'_> {
     pub(super) fn data_service(&self, given: &relay::ServiceSpec) -> Desired {
         let http = &self.relay().http;
         let is_ipv4_only = http.address.is_some_and(|address| address.is_ipv4());
+        // A blocked rollout must not cut off the senders. Until it ends, the old port leads to old and new workers.
+        let port = self.webhook_port.filter(|_| !self.has_run).unwrap_or(http.port);
         let spec = ServiceSpec {
             type_: to_json(given.type_.unwrap_or_default()).as_str().and_then(text),
             ip_family_policy: text(if is_ipv4_only { "SingleStack" } else { "PreferDualStack" }),
@@ -27,7 +29,7 @@ impl Workload<'_> {
             load_balancer_class: given.load_balancer_class.clone(),
             external_traffic_policy: to_json(given.external_traffic_policy).as_str().and_then(text),
             internal_traffic_policy: to_json(given.internal_traffic_policy).as_str().and_then(text),
-            ..self.service_spec(DATA_PORT, http.port)
+            ..self.service_spec(DATA_PORT, port)
         };
         self.service(names::workload(self.seen.name()), spec, given)
     }
