@@ -8,6 +8,7 @@
 pub mod cache;
 mod console;
 mod controller;
+mod events;
 pub mod leader_guard;
 pub mod lease;
 pub mod metrics;

@@ -9,20 +9,16 @@
 
 use std::collections::HashMap;
 
-use k8s_openapi::{
-    api::{core::v1::ObjectReference, events::v1::Event as StoredEvent},
-    apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
-};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{
     Api, Client,
-    api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions},
-    runtime::events::{Event as KubeEvent, EventType, Recorder, Reporter},
+    api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, Preconditions},
 };
 use parking_lot::Mutex;
-use queuebox_api::{Kind, spec::API_VERSION};
+use queuebox_api::Kind;
 use serde_json::{Value, json};
 
-use super::cache::Watched;
+use super::{cache::Watched, events::Recorder};
 use crate::plan::{
     Garbage, NewStatus,
     events::Event,
@@ -30,9 +26,6 @@ use crate::plan::{
     object_view::{ObjectView, sorted, to_json},
     workload::{Desired, Owned},
 };
-
-/// The recorder names an event after its object, with 17 characters more. The limit is 253.
-const RECORDED_NAME_MAX: usize = 236;
 
 /// Digests of the desired object, and of what the API server made of it.
 type Settled = (String, String);
@@ -52,7 +45,6 @@ pub enum Applied {
 pub struct Writer {
     client: Client,
     recorder: Recorder,
-    reporter: Reporter,
     /// Without this, a value that the API server stores in another form would be written forever.
     settled: Mutex<HashMap<(Owned, String, String), Settled>>,
 }
@@ -69,8 +61,7 @@ pub fn refusal(error: &kube::Error) -> Option<&str> {
 impl Writer {
     /// Writes through a client behind the guard.
     pub fn new(client: Client, identity: &str) -> Self {
-        let reporter = Reporter { controller: "queuebox.io/operator".to_owned(), instance: Some(identity.to_owned()) };
-        Self { recorder: Recorder::new(client.clone(), reporter.clone()), reporter, client, settled: Mutex::default() }
+        Self { recorder: Recorder::new(client.clone(), identity), client, settled: Mutex::default() }
     }
 
     fn api(&self, kind: Watched, namespace: &str) -> Api<DynamicObject> {
@@ -184,39 +175,7 @@ impl Writer {
 
     /// Writes an event for users. It doesn't matter if that fails.
     pub async fn tell(&self, namespace: &str, event: &Event) {
-        let about = ObjectReference {
-            api_version: Some(API_VERSION.to_owned()),
-            kind: Some(event.kind.as_str().to_owned()),
-            name: Some(event.name.clone()),
-            namespace: Some(namespace.to_owned()),
-            uid: Some(event.uid.clone()),
-            ..ObjectReference::default()
-        };
-        let told = KubeEvent {
-            type_: if event.is_warning { EventType::Warning } else { EventType::Normal },
-            reason: event.reason.clone(),
-            note: Some(event.note.clone()),
-            action: "Reconcile".to_owned(),
-            secondary: None,
-        };
-        let written = if event.name.len() <= RECORDED_NAME_MAX {
-            self.recorder.publish(&told, &about).await
-        } else {
-            let stored = StoredEvent {
-                metadata: ObjectMeta { generate_name: Some(names::short(&event.name) + "-"), ..ObjectMeta::default() },
-                event_time: Some(MicroTime(jiff::Timestamp::now())),
-                type_: Some(if event.is_warning { "Warning" } else { "Normal" }.to_owned()),
-                reason: Some(told.reason),
-                note: told.note,
-                action: Some(told.action),
-                regarding: Some(about),
-                reporting_controller: Some(self.reporter.controller.clone()),
-                reporting_instance: self.reporter.instance.clone(),
-                ..StoredEvent::default()
-            };
-            Api::namespaced(self.client.clone(), namespace).create(&PostParams::default(), &stored).await.map(drop)
-        };
-        if let Err(error) = written {
+        if let Err(error) = self.recorder.record(namespace, event).await {
             tracing::debug!(%error, reason = event.reason, "cannot write an event");
         }
     }

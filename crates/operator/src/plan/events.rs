@@ -12,7 +12,7 @@ use super::{
 };
 
 /// One event.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Event {
     /// Kind of the object that it is about.
     pub kind: Kind,

@@ -7,6 +7,7 @@ mod accept_deny;
 mod cases;
 mod console;
 mod earlier_versions;
+mod events;
 mod fleet;
 mod last_good;
 mod leading;
