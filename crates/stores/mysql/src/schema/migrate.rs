@@ -112,7 +112,7 @@ impl MysqlStore {
                 return Ok(conn);
             }
             if !told {
-                tracing::info!("another process is migrating this database; waiting for it");
+                tracing::info!("another process is checking or migrating the tables; waiting for it");
                 told = true;
             }
             tokio::time::sleep(LOCK_PAUSE).await;

@@ -151,7 +151,7 @@ impl PostgresStore {
             tx.rollback().await;
             drop(tx);
             if !told {
-                tracing::info!("another process is migrating this database, waiting");
+                tracing::info!("another process is checking or migrating the tables; waiting for it");
                 told = true;
             }
             tokio::time::sleep(LOCK_PAUSE).await;

@@ -136,7 +136,7 @@ impl SqlServerStore {
                 return Ok(conn);
             }
             if timeout == 0 {
-                tracing::info!("another process is migrating this database, waiting");
+                tracing::info!("another process is checking or migrating the tables; waiting for it");
             }
         }
         Err(Error::Answer("the lock of the migrators cannot be had".to_owned()))
