@@ -72,7 +72,8 @@ async fn the_advised_wait_fails_on_a_blocked_change() {
         }
     });
     team.receiver.wait_for(20, PATIENCE).await;
-    let pipeline = format!("kubectl apply -f shop.yaml\n{advice}");
+    let pipeline = format!("queuebox check -f shop.yaml\nkubectl apply -f shop.yaml\n{advice}");
+    assert!(chart::read("docs/guide/upgrades.md").contains(&pipeline));
 
     terminal.edit("shop.yaml", "/events", "/evnets");
     let error = terminal.try_run(&pipeline).await.unwrap_err();
@@ -82,5 +83,12 @@ async fn the_advised_wait_fails_on_a_blocked_change() {
     terminal.edit("shop.yaml", "/evnets", "/events");
     terminal.run(&patiently(&pipeline)).await;
     traffic.abort();
+
+    // Nothing that is left would get a new generation, so only the first command is sure to notice this.
+    let manifests = std::fs::read_to_string(terminal.file("shop.yaml")).unwrap();
+    let destination = manifests.split("---\n").find(|it| it.contains("kind: Destination")).unwrap();
+    terminal.edit("shop.yaml", destination, "");
+    let error = terminal.try_run(&pipeline).await.unwrap_err();
+    assert!(error.contains("there is no Destination"), "{error}");
     team.leave().await;
 }
