@@ -41,10 +41,20 @@ pub fn message(source: &str, key: &str) -> NewInboxRow {
     }
 }
 
-/// Stores one message that must be new.
+/// Stores messages that must be new, and waits until the database's clock has reached their receipts.
+///
+/// A receipt can be ahead of that clock (contract 2.3), and until then the message is not due.
+pub async fn admit_all<H: StoreHarness>(w: &World<H>, messages: &[NewInboxRow]) {
+    let new: Vec<_> = messages.iter().map(|message| Admitted::New(message.id)).collect();
+    assert_eq!(w.store.admit(messages).await.unwrap(), new);
+    let last = messages.last().unwrap().id;
+    while w.us_until("inbox", last, "created_at").await.unwrap() > 0 {}
+}
+
+/// [`admit_all`] for one message.
 pub async fn admit_one<H: StoreHarness>(w: &World<H>, message: NewInboxRow) -> Uuid {
     let id = message.id;
-    assert_eq!(w.store.admit(&[message]).await.unwrap(), [Admitted::New(id)]);
+    admit_all(w, &[message]).await;
     id
 }
 
@@ -482,17 +492,9 @@ pub async fn forwards_keep_their_order<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let fence = w.owner().await;
     let messages: Vec<_> = (0..300).map(|n| message("s", &format!("{}", (n * 7) % 300))).collect();
-    w.store.admit(&messages).await.unwrap();
+    admit_all(&w, &messages).await;
     let batch: Vec<_> = messages.iter().map(|message| forward(message.id)).collect();
-    // All receipts are due at most 300 microseconds after now; a forward of a row that is not due yet is lost, not wrong.
-    let mut done = Vec::new();
-    while done.len() < batch.len() {
-        let rest: Vec<_> = batch.iter().filter(|one| !done.contains(&one.outbox_id)).cloned().collect();
-        let ready = push_ids(&waiting(&w, &fence).await);
-        let ready: Vec<_> = rest.into_iter().filter(|one| ready.contains(&one.inbox_id)).collect();
-        assert_eq!(w.store.forward(&fence, &ready).await.unwrap(), Default::default());
-        done.extend(ready.iter().map(|one| one.outbox_id));
-    }
+    assert_eq!(w.store.forward(&fence, &batch).await.unwrap(), Default::default());
     let sent = found_ids(&w.pending(&fence).await);
     assert_eq!(sent, batch.iter().map(|one| one.outbox_id).collect::<Vec<_>>());
 }
@@ -783,7 +785,7 @@ pub async fn a_message_is_backdated_but_never_postponed<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let fence = w.owner().await;
     let rows = [message("other", "c"), message("s", "a"), message("s", "b"), message("s", "c")];
-    w.store.admit(&rows).await.unwrap();
+    admit_all(&w, &rows).await;
     w.store.backdate("s", &[("b", -MINUTE_US), ("c", -3 * MINUTE_US), ("missing", 0)]).await.unwrap();
     w.store.backdate("s", &[("b", -2 * MINUTE_US), ("c", -MINUTE_US), ("a", MINUTE_US)]).await.unwrap();
     let order = Vec::from_iter(waiting(&w, &fence).await.iter().map(|row| row.id));

@@ -1,7 +1,7 @@
 //! What every database must do behind the store ports (rules in `queuebox_core::ports`, contract sections 2 to 5, 7.2, 11).
 //!
 //! Invariants of the suite: a test sees the database only through the ports and through SQL that the harness can run; it
-//! owns a database of its own; it never waits for time to pass, but moves leases and due times by SQL instead.
+//! owns a database of its own; it moves leases and due times by SQL, and waits only for the clock's next tick.
 
 pub mod bytes;
 pub mod claims;

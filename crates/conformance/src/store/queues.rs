@@ -159,7 +159,8 @@ pub async fn a_queue_begins_at_its_front<H: StoreHarness>() {
 pub async fn settled_rows_have_left_their_queue<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let fence = w.owner().await;
-    let all = w.insert_all((0..4).map(|_| Insert::key("k"))).await;
+    // A replay shows by its new due time, and a coarse clock may not have ticked since the insert.
+    let all = w.insert_all((0..4).map(|_| Insert::key("k").with("scheduled_at", w.h.now_plus(-1_000_000)))).await;
     let rows = w.pending(&fence).await;
     let first = settle(&rows[0], Outcome::Sent);
     let claimed = w.claim(&fence, all[1], Outcome::Sent).await;

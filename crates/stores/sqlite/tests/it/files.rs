@@ -304,7 +304,8 @@ async fn new_messages_are_numbered_above_waiting_ones_after_the_counter_was_rese
 async fn a_huge_max_attempts_is_clamped() {
     let w = World::<SqliteHarness>::start().await;
     let fence = w.owner().await;
-    let first = w.insert(Insert::key("k").with("max_attempts", "9223372036854775807")).await;
+    let older = Insert::key("k").with("created_at", w.h.now_plus(-1_000_000));
+    let first = w.insert(older.with("max_attempts", "9223372036854775807")).await;
     let second = w.insert(Insert::key("k").with("max_attempts", "-2147483649")).await;
     let queue = w.queue(&fence, "k").await;
     let seen: Vec<_> = queue.iter().map(|row| (row.id, row.max_attempts)).collect();
