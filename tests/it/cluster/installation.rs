@@ -9,8 +9,9 @@ use super::{
     node::{Node, PATIENCE, SYSTEM},
     prober::Prober,
     team::{Team, custom},
+    terminal::Terminal,
 };
-use crate::chart;
+use crate::{chart, docs::blocks};
 
 /// A cluster that never saw QueueBox.
 pub async fn bare(node: &Node) {
@@ -224,9 +225,24 @@ async fn kill_operator_and_scale(team: &Team, prober: &Prober) {
     team.ready().await;
 }
 
+/// Upgrades the chart, and asks for the status until the Relay is done, as the guide says.
+async fn follow_the_upgrade_guide(team: &Team, tag: &str) {
+    let page = chart::read("docs/guide/upgrades.md").replace("NEW-TAG", tag);
+    let (_, commands) = blocks(&page).into_iter().find(|(_, text)| text.contains("upgrade status")).unwrap();
+    let (upgrade, status) = commands.split_once('\n').unwrap();
+    let terminal = Terminal::open(&team.node, &team.namespace).await;
+    terminal.run("ln -s deploy/kubectl/kubectl-queuebox .").await;
+    terminal.run(upgrade).await;
+    let is_done = |row: &str| [&team.namespace, tag, " Done "].iter().all(|word| row.contains(word));
+    testkit::eventually_ok("the Relay has the new image and is done", PATIENCE, || async {
+        terminal.try_run(status).await.and_then(|table| if table.lines().any(is_done) { Ok(()) } else { Err(table) })
+    })
+    .await;
+}
+
 async fn upgrade_chart(team: &Team, prober: &Prober) {
     let next = format!("{}-next", team.node.tag);
-    team.node.release(SYSTEM, &next, &[]).await;
+    prober.under_load(follow_the_upgrade_guide(team, &next)).await;
     let image = format!("queuebox/queuebox:{next}");
     let replaced = testkit::eventually("every worker is of the next version", PATIENCE, || async {
         let pods = team.pods().await;
