@@ -61,3 +61,21 @@ async fn a_burst_of_changes_becomes_one_message_on_postgres() {
     assert_eq!(arrived, [("sku-7", json!({ "cents": 995 })), ("sku-8", json!({ "cents": 995 }))]);
     world.finish().await;
 }
+
+#[tokio::test]
+async fn changes_that_overlap_are_both_sent_on_postgres() {
+    let world = World::on(Kind::Postgres).await;
+    world.start().await;
+    let recipe = block("replay.md", "scheduled_at)");
+    let mut earlier = world.db.begin().await;
+    for statement in recipe.split_terminator(";\n").filter(|statement| statement.contains("outbox")) {
+        earlier.execute(&statement.replace("995", "994")).await;
+    }
+    world.psql(&recipe).await.unwrap();
+    earlier.commit().await;
+    let mut cents =
+        Vec::from_iter(world.receiver.wait_for(2, PATIENCE).await.iter().map(|it| it.json()["cents"].as_i64()));
+    cents.sort();
+    assert_eq!(cents, [Some(994), Some(995)]);
+    world.finish().await;
+}
