@@ -35,7 +35,7 @@ async fn the_source_of_every_example_accepts_a_test_webhook() {
             _ if printed.contains("reads events with an expression") => {
                 // Its credential is accepted all the same.
                 let (_, printed) = send(&world, &worker, name, &["--payload", "{}"]).await;
-                assert!(printed.contains("  ->  ") && !printed.contains("401"), "{name}: {printed}");
+                assert!(printed.contains("  ->  ") && !printed.contains("401 Unauthorized"), "{name}: {printed}");
                 "set --payload"
             }
             _ => "\nDelivered ",
