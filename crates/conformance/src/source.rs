@@ -17,7 +17,7 @@ use async_trait::async_trait;
 use futures::FutureExt;
 use parking_lot::Mutex;
 use queuebox_core::{
-    Fault, Uuid,
+    Fault, FaultCode, Uuid,
     ports::{Admission, Intake, Received, Source, source::SourceHealth},
 };
 use tokio::{sync::watch, task::JoinHandle};
@@ -108,6 +108,7 @@ macro_rules! source_tests {
             duplicates_and_filtered_ones_are_acknowledged
             a_failed_store_comes_again
             an_outage_of_the_inbox_uses_up_no_deliveries
+            a_full_inbox_uses_up_no_deliveries
             nothing_is_acknowledged_past_a_failure
             a_failing_store_is_met_with_pauses
             unacknowledged_messages_are_bounded
@@ -150,6 +151,8 @@ pub enum Answer {
     Filter,
     /// Fails.
     Fail,
+    /// Fails with a fault of this kind.
+    FailWith(FaultCode),
 }
 
 type Decide = dyn Fn(&Received) -> Answer + Send + Sync;
@@ -321,6 +324,7 @@ impl Intake for FakeIntake {
             let answer = decide(&message);
             answers.push(match answer {
                 Answer::Fail => Admission::Failed(Fault::transient("test", "told to fail")),
+                Answer::FailWith(code) => Admission::Failed(Fault::transient(code, "told to fail")),
                 Answer::Filter => Admission::Filtered,
                 Answer::Take if seen.stored.contains_key(message.body.as_ref()) => Admission::Duplicate,
                 Answer::Take => {
@@ -622,6 +626,26 @@ pub async fn an_outage_of_the_inbox_uses_up_no_deliveries<H: SourceHarness>() {
     }
     all_acknowledged(&harness).await;
     running.is_up().await;
+    running.stop().await;
+}
+
+/// The same for an inbox that passes its proof, but has no room for a row or lets the insert wait for room.
+pub async fn a_full_inbox_uses_up_no_deliveries<H: SourceHarness>() {
+    let harness = H::start().await;
+    let running = run(&harness).await;
+    running.is_up().await;
+    for (number, code) in [FaultCode::Resources, FaultCode::DiskFull, FaultCode::Timeout].into_iter().enumerate() {
+        running.intake.decide(move |_| Answer::FailWith(code));
+        harness.publish(numbered(number..number + 1)).await;
+        running.intake.answers(Answer::FailWith(code), 2).await;
+        running.intake.decide(|_| Answer::Take);
+        running.intake.stores(number + 1).await;
+        // A broker that is read by position counts no deliveries.
+        if !harness.capabilities().stops_at_a_failure {
+            assert!(running.intake.log().iter().all(|(_, message, _)| !message.is_redelivered), "{code:?}");
+        }
+    }
+    all_acknowledged(&harness).await;
     running.stop().await;
 }
 

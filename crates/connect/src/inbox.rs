@@ -47,11 +47,7 @@ pub async fn admit_through_outage<M>(
 ) -> Vec<Admission> {
     let mut admissions = intake.admit(messages.iter().map(&received).collect()).await;
     let mut backoff = Backoff::storing();
-    while let Some(fault) = admissions.iter().find_map(|admission| not_stored(Some(admission.clone()))) {
-        // The proof inserts no row, so it succeeds on a full disk.
-        if !matches!(fault.code, FaultCode::Resources | FaultCode::DiskFull) && intake.prove_writable().await.is_ok() {
-            break;
-        }
+    while let Some(fault) = inbox_outage(intake, &admissions).await {
         down(&format!("cannot store a message: {fault}"));
         sleep(backoff.pause()).await;
         until_writable(intake, &down).await;
@@ -63,6 +59,20 @@ pub async fn admit_through_outage<M>(
         }
     }
     admissions
+}
+
+/// The fault of a message that was not stored because the inbox is down as a whole. `None` if all are stored, or if the
+/// others may have failed for reasons of their own.
+pub async fn inbox_outage(intake: &dyn Intake, admissions: &[Admission]) -> Option<Fault> {
+    let faults: Vec<Fault> = admissions.iter().filter_map(|admission| not_stored(Some(admission.clone()))).collect();
+    // The proof inserts no row, so it succeeds on a full disk. MySQL then lets inserts wait instead of failing them.
+    let is_full =
+        |fault: &&Fault| matches!(fault.code, FaultCode::Resources | FaultCode::DiskFull | FaultCode::Timeout);
+    if let Some(fault) = faults.iter().find(is_full) {
+        return Some(fault.clone());
+    }
+    let first = faults.into_iter().next()?;
+    intake.prove_writable().await.is_err().then_some(first)
 }
 
 /// Why a message must not be acknowledged, given the result of the intake for it.

@@ -13,7 +13,7 @@ mod source;
 pub use addresses::{Unreachable, connect_to_any};
 pub use attributes::message_attributes;
 pub use health::Health;
-pub use inbox::{admit_through_outage, not_stored, until_writable};
+pub use inbox::{admit_through_outage, inbox_outage, not_stored, until_writable};
 pub use message_id::{MessageId, MessageIds};
 pub use outages::locate_outage;
 pub use session::{Caller, NoSession, Reconnecting, Session};

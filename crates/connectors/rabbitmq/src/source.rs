@@ -8,7 +8,8 @@
 //! ```
 //!
 //! Messages that could not be stored are kept here until they are. If they were given back, the broker would count
-//! another delivery, and a quorum queue drops a message after its delivery limit.
+//! another delivery, and a quorum queue drops a message after its delivery limit. The same holds after the broker has taken
+//! them back, so they are stored before the next subscription.
 //!
 //! Batches are handled one after the other, so rows are stored in the order of the queue. Meanwhile the broker sends up
 //! to `prefetch` messages, of which a [throttle](crate::throttle) lets in `prefetch_bytes`.
@@ -25,7 +26,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture};
 use lapin::{Channel, Consumer, message::Delivery, options::BasicAckOptions, types::ShortString};
-use queuebox_connect::{End, Health, Receive, STOP_GRACE, not_stored, run_source};
+use queuebox_connect::{End, Health, Receive, STOP_GRACE, inbox_outage, not_stored, run_source};
 use queuebox_core::{
     Fault, headers,
     ports::{
@@ -162,19 +163,30 @@ impl RabbitSource {
         }
     }
 
-    /// A connection that is not read ends after a while. Each new one would count a delivery for the same messages, so
-    /// they are stored first. They come again, as duplicates.
+    /// Stores the messages that the broker has taken back, after its consumer time-out or with a lost connection. Each new
+    /// subscription would count a delivery for them. They come again, as duplicates.
+    ///
+    /// A message that fails for a reason of its own must not keep out all others. So it is left to the next subscription,
+    /// unless the queue has shown that it counts deliveries.
     async fn store_without_connection(&self, held: Vec<(Delivery, Received)>, intake: &Arc<dyn Intake>) {
         let mut messages: Vec<Received> = held.into_iter().map(|(_, message)| message).collect();
         let mut pauses = Backoff::storing();
-        while !messages.is_empty() {
-            let (mut admissions, mut first_fault) = (intake.admit(messages.clone()).await.into_iter(), None);
+        loop {
+            let admissions = intake.admit(messages.clone()).await;
+            let is_outage = inbox_outage(intake.as_ref(), &admissions).await.is_some();
+            let (mut admissions, mut first_fault) = (admissions.into_iter(), None);
             messages.retain(|_| not_stored(admissions.next()).map(|fault| first_fault.get_or_insert(fault)).is_some());
-            if let Some(fault) = first_fault {
-                let pause = pauses.pause();
-                self.health.cannot_store(pause, &fault);
-                sleep(pause).await;
-            }
+            let is_counted = messages.iter().any(|message| deliveries(message).is_some());
+            let Some(fault) = first_fault.filter(|_| is_outage || is_counted) else { return };
+            let pause = pauses.pause();
+            self.health.cannot_store(pause, &fault);
+            tracing::warn!(
+                queue = %self.config.settings.queue,
+                ?pause,
+                error = %redact(&fault.detail),
+                "cannot store a message, retrying before the next subscription"
+            );
+            sleep(pause).await;
         }
     }
 
@@ -398,11 +410,10 @@ impl Receive for Receiver<'_> {
     ) -> End<Error> {
         let mut held = Vec::new();
         let end = self.0.receive(&link, intake, stop, backoff, &mut held).await;
-        let was_throttled = link.throttle().has_stopped();
         self.0.backlog.forget();
         // Closing the connection returns unacknowledged messages to the queue.
         link.close().await;
-        if was_throttled && !held.is_empty() && matches!(end, End::Failed(_)) {
+        if !held.is_empty() && matches!(end, End::Failed(_)) {
             self.0.backlog.holds(held.len());
             let stored = stop.run_until_cancelled(self.0.store_without_connection(held, intake)).await;
             self.0.backlog.forget();

@@ -54,7 +54,7 @@ impl Throttle {
         }
     }
 
-    pub(crate) fn has_stopped(&self) -> bool {
+    fn has_stopped(&self) -> bool {
         self.bytes_left.load(SeqCst) == 0
     }
 

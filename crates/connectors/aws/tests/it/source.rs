@@ -26,6 +26,7 @@ source_tests!(@each Harness;
     duplicates_and_filtered_ones_are_acknowledged
     a_failed_store_comes_again
     an_outage_of_the_inbox_uses_up_no_deliveries
+    a_full_inbox_uses_up_no_deliveries
     nothing_is_acknowledged_past_a_failure
     a_failing_store_is_met_with_pauses
     unacknowledged_messages_are_bounded

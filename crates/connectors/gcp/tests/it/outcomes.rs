@@ -7,7 +7,7 @@ use queuebox_conformance::{
     source::{self, FakeIntake, Running},
 };
 use queuebox_core::{
-    Class,
+    Class, FaultCode,
     ports::{Delivery, Destination, source::SourceHealth},
 };
 use queuebox_gcp::PubSubDestination;
@@ -132,6 +132,27 @@ async fn a_message_is_held_through_an_outage_and_its_late_acknowledgement_stops_
     assert_eq!(queuebox_core::headers::last(&stored.headers, "x-message-id"), Some("own"));
     assert_eq!(stored.record_key.as_deref(), Some("k"));
     assert_eq!(queuebox_core::headers::last(&stored.headers, "traceparent"), Some("context"));
+}
+
+/// Each further delivery would count towards the `maxDeliveryAttempts` of a subscription with a dead-letter topic.
+#[tokio::test]
+async fn messages_are_held_while_the_inbox_is_full() {
+    for code in [FaultCode::Resources, FaultCode::Timeout] {
+        let (server, intake) = (Recorder::start().await, FakeIntake::new());
+        let message = |id: &str| json!({ "ackId": id, "message": { "messageId": id, "data": id } });
+        let pulled = json!({ "receivedMessages": [message("AAAA"), message("BBBB")] });
+        server.answer_next([Answer::ok().body("{}"), Answer::ok().body(pulled.to_string())]);
+        server.answer_always(Answer::ok().body("{}"));
+        // The fault of the first message does not show that the inbox is full.
+        let full = source::Answer::FailWith(code);
+        intake.decide(move |message| if message.body[0] == 0 { source::Answer::Fail } else { full });
+        let running = Running::start(Arc::new(source_at(server.url(), "projects/p/subscriptions/s")), intake.clone());
+        intake.answers(full, 2).await;
+        assert_eq!(server.requests().iter().filter(|request| request.path().ends_with(":pull")).count(), 1);
+        intake.decide(|_| source::Answer::Take);
+        intake.stores(2).await;
+        running.stop().await;
+    }
 }
 
 #[tokio::test]

@@ -121,7 +121,7 @@ impl Client {
         self.channel.queue_declare(queue.into(), options, FieldTable::default()).await.unwrap();
     }
 
-    /// `kind` is `quorum` or `stream`.
+    /// `kind` is `classic`, `quorum` or `stream`.
     pub async fn declare_queue_of(&self, kind: &str, queue: &str) {
         let options = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
         let mut arguments = FieldTable::default();
