@@ -3,7 +3,7 @@
 //! Invariants: nothing under `/admin` is read before the credentials are checked, over the body as received. Unknown
 //! parameters and fields are refused, so that a misspelt `dryRun` never moves a row.
 
-pub(crate) mod dead_letters;
+mod dead_letters;
 mod operations;
 
 use std::{
@@ -300,7 +300,7 @@ pub(crate) fn fields_of(pairs: impl IntoIterator<Item = (String, String)>) -> Re
             _ => {
                 let value = match name.as_str() {
                     "limit" => number(&value),
-                    "includeRejected" | "all" | "delete" => {
+                    "includeRejected" | "all" | "delete" | "allowIncomplete" => {
                         value.parse::<bool>().map_or_else(|_| Value::from(value), Value::from)
                     }
                     _ => Value::from(value),

@@ -49,7 +49,9 @@ impl From<RequestError> for Failure {
         let status = match error {
             RequestError::NoFilter(_) | RequestError::Invalid(_) => StatusCode::BAD_REQUEST,
             RequestError::NotFound(_) => StatusCode::NOT_FOUND,
-            RequestError::WrongState(_) => StatusCode::CONFLICT,
+            RequestError::WrongState(_) | RequestError::Outdated(_) | RequestError::Incomplete { .. } => {
+                StatusCode::CONFLICT
+            }
             RequestError::Database { .. } => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, error.to_string())

@@ -24,7 +24,7 @@ use queuebox_engine::inbox::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::replay::{Caller, Progress, RequestError, outlast_reads, unknown_field};
+use crate::replay::{Caller, Identity, Progress, RequestError, Summary, outlast_reads, unknown_field};
 
 /// Rows of a page. No index has the keys of finished rows, so each page may read the whole table.
 const PAGE: u32 = 5_000;
@@ -42,6 +42,8 @@ const FIELDS: [&str; 2] = ["key", "confirm"];
 pub struct Request {
     key: String,
     is_confirmed: bool,
+    /// The preview that the request confirms.
+    shown: Option<Summary>,
 }
 
 impl Request {
@@ -53,9 +55,19 @@ impl Request {
         let problem = match key {
             "" => "must not be empty",
             _ if key.contains('\0') => "must not contain the character U+0000",
-            _ => return Ok(Self { key: key.to_owned(), is_confirmed }),
+            _ => return Ok(Self { key: key.to_owned(), is_confirmed, shown: None }),
         };
         Err(RequestError::Invalid(format!("key: {problem}")))
+    }
+
+    /// Erases the messages of `key` only if they are still those of a preview. `confirm` is [`Outcome::confirm`] of that.
+    ///
+    /// # Errors
+    /// No message can have this key, or no preview this value.
+    pub fn confirming(key: &str, confirm: &str) -> Result<Self, RequestError> {
+        let invalid =
+            || RequestError::Invalid("confirm: invalid value; use the one that a preview has returned".to_owned());
+        Ok(Self { shown: Some(Summary::parse(confirm).ok_or_else(invalid)?), ..Self::new(key, true)? })
     }
 
     /// Reads the body of a request.
@@ -67,11 +79,13 @@ impl Request {
             return Err(RequestError::Invalid(unknown_field(name, &FIELDS)));
         }
         let [key, confirm] = FIELDS.map(|name| fields.get(name).filter(|value| !value.is_null()));
-        let problem = match (key.map(Value::as_str), confirm.map_or(Some(false), Value::as_bool)) {
-            (Some(Some(key)), Some(is_confirmed)) => return Self::new(key, is_confirmed),
+        let problem = match (key.map(Value::as_str), confirm) {
             (None, _) => "key: required",
             (Some(None), _) => "key: must be a string",
-            (_, None) => "confirm: must be true or false",
+            (Some(Some(key)), None) => return Self::new(key, false),
+            (Some(Some(key)), Some(Value::Bool(is_confirmed))) => return Self::new(key, *is_confirmed),
+            (Some(Some(key)), Some(Value::String(confirm))) => return Self::confirming(key, confirm),
+            (Some(Some(_)), Some(_)) => "confirm: must be true, false, or the value that a preview has returned",
         };
         Err(RequestError::Invalid(problem.to_owned()))
     }
@@ -97,6 +111,9 @@ pub struct Outcome {
     /// Dead letters of the inbox with a body in which no key can be found, or that has this key in another place. They stay.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unsearched: Vec<Uuid>,
+    /// Of a preview: lets a request erase these messages, unless the key has others by then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirm: Option<Summary>,
     /// The newest rows of each table, as they were before.
     #[serde(skip)]
     pub sample: Vec<(Scope, HistoryRow)>,
@@ -114,6 +131,9 @@ impl Outcome {
             self.sample.push((table, row.clone()));
         }
         *rows += 1;
+        if let Some(summary) = &mut self.confirm {
+            summary.add(Identity::Id, row);
+        }
         self.cancelled += u64::from(matches!(row.state, State::Pending | State::Processing));
         self.dead_letters += u64::from(row.state == State::Dead);
     }
@@ -123,8 +143,25 @@ impl Outcome {
 /// it has returned, no attempt of them starts any more.
 ///
 /// # Errors
-/// The database failed; batches before that are committed. Dropping the future ends the work too.
+/// The preview is outdated, or the database failed; batches before that are committed. Dropping the future ends the work too.
 pub async fn erase(
+    history: &dyn MessageHistory,
+    webhooks: &WebhookReplay,
+    request: &Request,
+    caller: &Caller,
+    progress: Progress<'_>,
+) -> Result<Outcome, RequestError> {
+    // To erase only the messages that were shown would leave personal data behind.
+    if request.shown.is_some() {
+        let preview = run(history, webhooks, &Request::new(&request.key, false)?, caller, &|_| {}).await?;
+        if preview.confirm != request.shown {
+            return Err(RequestError::Outdated("Look at a new preview."));
+        }
+    }
+    run(history, webhooks, request, caller, progress).await
+}
+
+async fn run(
     history: &dyn MessageHistory,
     webhooks: &WebhookReplay,
     request: &Request,
@@ -134,7 +171,8 @@ pub async fn erase(
     let (inbox, outbox) = ((Scope::Inbox, &[][..]), (Scope::Outbox, &[][..]));
     let waiting = (Scope::Outbox, &[State::Pending, State::Processing][..]);
     let passes = if request.is_confirmed { vec![inbox, inbox, waiting, outbox, outbox] } else { vec![inbox, outbox] };
-    let outcome = Outcome { erased: request.is_confirmed, ..Outcome::default() };
+    let confirm = (!request.is_confirmed).then(Summary::default);
+    let outcome = Outcome { erased: request.is_confirmed, confirm, ..Outcome::default() };
     let caller = redact(&caller.0);
     let mut eraser =
         Eraser { history, request, caller, progress, outcome, written: HashSet::new(), is_complete: false };

@@ -23,6 +23,7 @@ mod causes;
 mod console;
 mod database_check;
 pub mod diff;
+mod download;
 mod endpoint_id;
 pub mod endpoints;
 pub mod erase;

@@ -190,8 +190,11 @@ impl MessageHistory for Memory {
             _ => order(row.cursor),
         };
         let rows = self.rows.lock().unwrap();
+        // This only saves time, since a page may ask for a thousand ids.
+        let ids = filter.ids.iter().min().zip(filter.ids.iter().max());
         let mut found: Vec<HistoryRow> = rows
             .iter()
+            .filter(|(_, entry)| ids.is_none_or(|(first, last)| (first..=last).contains(&&entry.row.id)))
             .filter(|(of, entry)| *of == table && meets(filter, &entry.row))
             .map(|(_, entry)| entry.row.clone())
             .filter(|row| match (after, direction) {

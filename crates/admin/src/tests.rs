@@ -67,7 +67,7 @@ spec: {http: {url: "https://receiver.example/in"}}
 apiVersion: queuebox.io/v1alpha1
 kind: Source
 metadata: {name: orders}
-spec: {relayRef: {name: shop}, topic: orders, nats: {servers: "nats://127.0.0.1:4222", stream: ORDERS, durable: queuebox}}
+spec: {relayRef: {name: shop}, topic: orders, idempotencyKeyPath: $.id, nats: {servers: "nats://127.0.0.1:4222", stream: ORDERS, durable: queuebox}}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Source

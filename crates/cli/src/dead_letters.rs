@@ -2,6 +2,7 @@
 
 mod bulk;
 pub mod cancel;
+mod confirmation;
 mod edit;
 
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use anyhow::bail;
 use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
-use queuebox_admin::replay::{DryRun, Request, RequestError, Verb, discard, list, replay, show};
+use queuebox_admin::replay::{Lack, Request, RequestError, Verb, discard, list, replay, show};
 use queuebox_api::checked;
 use queuebox_catalog::Catalog;
 use queuebox_core::{
@@ -21,6 +22,7 @@ use queuebox_engine::inbox::intake::WebhookReplay;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use self::confirmation::{Confirmation, print_dry_run};
 use crate::{
     caller::caller,
     manifests::{self, Given, Loaded},
@@ -60,10 +62,6 @@ const COUNT_BOUND: u64 = 100_000;
 const REASON_MAX: usize = 160;
 /// The same for topics and keys. A UUID fits.
 const NAME_MAX: usize = 40;
-
-/// What to do about a message of which only the size was read.
-const NEEDS_MEMORY: &str = "To get all of it, run the command with more memory, for example outside of the worker's pod. \
-    On MySQL, JSON must also fit into max_allowed_packet.";
 
 /// The table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -226,9 +224,9 @@ pub struct Change {
     #[serde(skip)]
     output: Output,
 
-    /// Only show how many messages match, with a sample.
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    #[serde(flatten)]
+    confirmation: Confirmation,
 
     /// Inbox: include messages that were rejected when they arrived (not_json, rejected), and refused webhooks whose JSON
     /// can be passed on only in another form.
@@ -386,7 +384,7 @@ async fn print_row(one: &Show) -> anyhow::Result<()> {
         eprintln!("Only the last error is kept. To keep all attempts: {lack}");
     }
     if !entry.entry.omitted.is_nothing() {
-        eprintln!("The message is too large for this process, so \"omitted\" has only its size. {NEEDS_MEMORY}");
+        eprintln!("\"omitted\" has only the size of the message, because {}", Lack::TooLarge.explanation());
     }
     if one.output == Output::Json {
         return print_json(&entry);
@@ -405,28 +403,33 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     let routes = &loaded.relay.routes;
     let caller = caller();
     let table = change.filters.table.scope();
-    let what = match (change.dry_run, verb) {
-        (true, _) => "Searching",
-        (false, Verb::Discard) => "Discarding",
-        (false, _) => "Moving to pending",
+    let act = async |request: &Request| -> anyhow::Result<_> {
+        let what = match (request.dry_run, verb) {
+            (true, _) => "Searching",
+            (false, Verb::Discard) => "Discarding",
+            (false, _) => "Moving to pending",
+        };
+        let shown = Progress::of_rows(what, change.output);
+        let progress = |rows: u64| shown.at(rows);
+        Ok(match verb {
+            Verb::Discard => discard(store.as_ref(), routes, table, request, &caller, &progress).await?,
+            _ => {
+                let webhooks = webhook_replay(&loaded, &store, table)?;
+                replay(store.as_ref(), routes, &webhooks, table, request, &caller, &progress).await?
+            }
+        })
     };
-    let shown = Progress::of_rows(what, change.output);
-    let progress = |rows: u64| shown.at(rows);
-    let outcome = match verb {
-        Verb::Discard => discard(store.as_ref(), routes, table, &request, &caller, &progress).await?,
-        _ => {
-            let webhooks = webhook_replay(&loaded, &store, table)?;
-            replay(store.as_ref(), routes, &webhooks, table, &request, &caller, &progress).await?
-        }
-    };
-    drop(shown);
+    let word = if verb == Verb::Discard { "discarded" } else { "moved to pending" };
+    let outcome = change.confirmation.carry_out(request.clone(), change.output, word, act).await?;
     if change.output == Output::Json {
         return print_json(&outcome.to_json());
     }
-    let word = if verb == Verb::Discard { "discarded" } else { "moved to pending" };
     match &outcome.dry_run {
         Some(found) => print_dry_run(found, word),
         None => outln!("{} {word}.", count(outcome.done, "message")),
+    }
+    for sentence in outcome.differences.sentences() {
+        outln!("{sentence}");
     }
     if let Some(to) = request.to.as_ref().or(request.filter.destination.as_ref()).filter(|_| outcome.without_route > 0)
     {
@@ -459,18 +462,6 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
         outln!("Skipped {rejected} that QueueBox rejected on arrival. Use --include-rejected to include them.");
     }
     Ok(())
-}
-
-fn print_dry_run(found: &DryRun, word: &str) {
-    let keys = match (found.matched, found.keys) {
-        (0, _) => String::new(),
-        (_, 0) => " without a key".to_owned(),
-        (_, keys) => format!(" with {}", count(keys, "key")),
-    };
-    outln!("{}{keys} would be {word}. Nothing was changed.", count(found.matched, "message"));
-    for id in &found.sample {
-        outln!("  {id}");
-    }
 }
 
 /// `1 message`, `2 messages`.

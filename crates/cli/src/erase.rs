@@ -21,9 +21,10 @@ pub struct Options {
     #[arg(long, value_name = "KEY")]
     key: String,
 
-    /// Erase the messages. Without it, only show what would be erased.
-    #[arg(long)]
-    confirm: bool,
+    /// Erase the messages. Without it, only show what would be erased. With the value that this prints, erase nothing if
+    /// the key has other messages by now.
+    #[arg(long, value_name = "PREVIEW")]
+    confirm: Option<Option<String>>,
 
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
@@ -35,10 +36,14 @@ pub struct Options {
 /// # Errors
 /// An invalid key, or the database.
 pub async fn run(options: &Options) -> anyhow::Result<()> {
-    let request = Request::new(&options.key, options.confirm).map_err(|error| WrongUsage(error.to_string()))?;
+    let request = match &options.confirm {
+        Some(Some(preview)) => Request::confirming(&options.key, preview),
+        given => Request::new(&options.key, given.is_some()),
+    };
+    let request = request.map_err(|error| WrongUsage(error.to_string()))?;
     let loaded = manifests::load(&options.given)?;
     let store = checked_store(&loaded).await?;
-    let shown = Progress::of_rows(if options.confirm { "Erasing" } else { "Searching" }, options.output);
+    let shown = Progress::of_rows(if options.confirm.is_some() { "Erasing" } else { "Searching" }, options.output);
     let webhooks = Catalog::new(&loaded.relay, loaded.secrets.clone()).webhook_replay(store.clone())?;
     let outcome = erase(store.as_ref(), &webhooks, &request, &caller(), &|rows| shown.at(rows)).await?;
     drop(shown);
@@ -62,7 +67,7 @@ fn print(key: &str, outcome: &Outcome) {
     for remark in outcome.remarks() {
         outln!("{remark}");
     }
-    if !erased && outcome.rows() > 0 {
-        outln!("Nothing was changed. To erase them for ever, repeat the command with --confirm.");
+    if let Some(preview) = outcome.confirm.filter(|_| outcome.rows() > 0) {
+        outln!("Nothing was changed. To erase them for ever, repeat the command with --confirm {preview}");
     }
 }

@@ -1,4 +1,4 @@
-// Pages read without this. It shows them again while they are open, copies ids, ticks all rows, and follows the tail.
+// Pages read without this. It shows them again while they are open, copies ids, keeps ticks, and follows the tail.
 "use strict";
 
 // --- pages that show themselves again -------------------------------------------------------------
@@ -94,10 +94,21 @@ function addCopyButtons() {
 // --- ticked rows ----------------------------------------------------------------------------------
 
 document.documentElement.classList.add("scripted");
+
+// The entry of this page in the browser's history keeps the ticked ids, so that Back finds the same messages ticked.
+const rowBoxes = () => [...document.querySelectorAll("form.ticked tbody input")];
+const tickId = (box) => `${box.name} ${box.value}`;
+
 document.addEventListener("change", ({ target }) => {
-  if (!target.matches("[data-all]")) return;
-  for (const box of target.form.querySelectorAll("tbody input")) box.checked = target.checked;
+  if (!target.form?.matches(".ticked")) return;
+  if (target.matches("[data-all]")) for (const box of rowBoxes()) box.checked = target.checked;
+  history.replaceState({ ticks: rowBoxes().filter((box) => box.checked).map(tickId) }, "");
 });
+
+function restoreTicks() {
+  const ticks = new Set(history.state?.ticks);
+  for (const box of rowBoxes()) if (ticks.has(tickId(box))) box.checked = true;
+}
 
 // --- the tail -------------------------------------------------------------------------------------
 
@@ -172,6 +183,7 @@ function followTail(table) {
 }
 
 addCopyButtons();
+restoreTicks();
 setTimeout(refresh, REFRESH_MS);
 const tail = document.getElementById("tail");
 if (tail) followTail(tail);

@@ -124,6 +124,19 @@ impl Browser {
         self.wait("the page", "document.readyState === 'complete'").await;
     }
 
+    /// Presses the browser's Back button.
+    pub async fn back(&mut self) {
+        let history = self.command("Page.getNavigationHistory", json!({})).await;
+        let previous = history["currentIndex"].as_u64().and_then(|index| index.checked_sub(1));
+        let entry = &history["entries"][previous.unwrap_or_else(|| panic!("no earlier page: {history}")) as usize];
+        self.command("Page.navigateToHistoryEntry", json!({ "entryId": entry["id"] })).await;
+    }
+
+    /// Saves downloads in this directory from now on. A file gets its name when it is complete.
+    pub async fn download_to(&mut self, folder: &Path) {
+        self.command("Browser.setDownloadBehavior", json!({ "behavior": "allow", "downloadPath": folder })).await;
+    }
+
     /// Value of a JavaScript expression; an error while a page gives way to the next one.
     async fn evaluate(&mut self, expression: &str) -> Result<Value> {
         let params = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });

@@ -1,5 +1,7 @@
 //! Section V: the console, in a browser.
 
+mod confirmations;
+
 use queuebox_testkit::{Answer, Browser};
 use serde_json::{Value, json};
 

@@ -42,11 +42,15 @@ async fn erased_key_leaves_no_content(kind: Kind) {
         json!(rows).to_string()
     };
     let preview = worker.admin("/admin/erase", json!({ "key": "ada" })).await.json();
-    assert_eq!(preview, json!({ "erased": false, "outbox": 6, "inbox": 1, "cancelled": 1, "deadLetters": 1 }));
-    assert!(erase(&[]).await.contains("7 messages with the key \"ada\" would be erased"));
+    let confirm = preview["confirm"].as_str().unwrap();
+    let counts =
+        json!({ "erased": false, "outbox": 6, "inbox": 1, "cancelled": 1, "deadLetters": 1, "confirm": confirm });
+    assert_eq!(preview, counts);
+    let said = erase(&[]).await;
+    assert!(said.contains("7 messages with the key \"ada\" would be erased") && said.contains(confirm), "{said}");
     assert_eq!(worker.admin("/admin/erase", json!({ "key": "ada", "confirmed": true })).await.status, 400);
     assert!(tables().await.contains("no Lovelace"));
-    let said = erase(&["--confirm"]).await;
+    let said = erase(&["--confirm", confirm]).await;
     assert!(said.contains("7 messages with the key \"ada\" erased") && said.contains("grace"), "{said}");
     let left = tables().await;
     assert!(!left.contains("Lovelace") && left.contains("Byron") && left.contains("grace"), "{left}");

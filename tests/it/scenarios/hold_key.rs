@@ -67,7 +67,7 @@ async fn correct_an_order(kind: Kind, destinations: &[&str]) {
     let dead_note = |key| message("note", key, 2).set("state", "'dead'");
     world.db.insert(dead_note("note-2").set("updated_at", &world.db.in_seconds(-60))).await;
     let newest = world.db.insert(dead_note("note-3")).await;
-    let world = world.relay(json!({ "retention": { "outbox": { "deadMaxAge": null, "maxCount": 1 } } }));
+    let world = world.relay(json!({ "retention": { "outbox": { "deadMaxAge": null, "deadMaxCount": 1 } } }));
     let worker = world.start().await;
     world.db.wait_row("SELECT count(*) AS n FROM outbox WHERE state = 'dead'", |row| row["n"] == 3).await;
     assert_eq!(world.db.outbox(&newest).await["state"], "dead");

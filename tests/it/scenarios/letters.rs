@@ -308,8 +308,9 @@ async fn admin_lists_by_page(kind: Kind) {
 const STATES: [&str; 4] = ["pending", "processing", "sent", "dead"];
 
 async fn retention_deletes_finished_only(kind: Kind) {
+    let ages = json!({ "maxAge": "1h", "deadMaxAge": "1h" });
     let world = at_rest(kind).await.relay(json!({
-        "retention": { "outbox": { "maxAge": "1h" }, "inbox": { "maxAge": "1h" } },
+        "retention": { "outbox": ages, "inbox": ages },
         "inbox": { "forwarding": { "enabled": false } },
     }));
     let db = &world.db;
@@ -355,7 +356,8 @@ async fn retention_deletes_finished_only(kind: Kind) {
     // By count: of each state by itself.
     let rows = (0..10).map(|n| finished("order", n, if n < 6 { "sent" } else { "dead" }));
     world.db.insert_all(rows.map(|row| row.set("updated_at", &world.db.in_seconds(0)))).await;
-    let world = world.relay(json!({ "retention": { "outbox": { "maxAge": null, "maxCount": 3 } } }));
+    let counts = json!({ "maxAge": null, "deadMaxAge": null, "maxCount": 3, "deadMaxCount": 3 });
+    let world = world.relay(json!({ "retention": { "outbox": counts } }));
     world.start().await;
     world.db.wait_states("outbox", &[("pending", 2), ("processing", 2), ("sent", 3), ("dead", 3)]).await;
     world.finish().await;

@@ -148,7 +148,8 @@ async fn a_look_at_a_huge_message_shows_its_size(kind: Kind) {
     for (table, column, id) in &huge {
         let shown = get(&format!("/admin/{table}/{id}")).await.json();
         assert_has_only_the_size(&shown, column);
-        assert_eq!(get(&format!("/admin/{table}/export?ids={id}")).await.json(), shown);
+        assert_eq!(worker.get(&format!("/admin/{table}/export?ids={id}")).await.status, 409);
+        assert_eq!(get(&format!("/admin/{table}/export?ids={id}&allowIncomplete=true")).await.json(), shown);
         let page = get(&format!("/console/messages/{table}/{id}")).await.body;
         assert!(page.contains("bytes, which is more than this worker can show"), "{page}");
 

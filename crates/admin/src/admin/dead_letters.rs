@@ -2,20 +2,18 @@
 
 use axum::{
     Extension, Json,
-    body::{Body, Bytes},
+    body::Bytes,
     extract::{Path, State},
-    http::{Uri, header},
-    response::{IntoResponse, Response},
+    http::Uri,
+    response::Response,
 };
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use queuebox_core::{Uuid, ports::Scope};
 
 use super::{Shared, fields, parameters};
 use crate::{
     answer::{Answer, Failure},
-    replay::{
-        self, Caller, Cancelled, Corrected, Correction, Decided, Decision, Export, Line, Request, RequestError, Verb,
-    },
+    download::download,
+    replay::{self, Caller, Cancelled, Corrected, Correction, Decided, Decision, Export, Request, Verb},
 };
 
 pub(super) async fn groups(State(admin): Shared, uri: Uri, table: Scope) -> Answer {
@@ -33,24 +31,6 @@ pub(super) async fn export(
     let with_payloads = admin.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads);
     let export = Export { history: admin.history.clone(), relay: admin.relay.clone(), table, request, with_payloads };
     Ok(download(export, &caller).await?)
-}
-
-/// An error before the first line has a status. A later one breaks the response off, so that no client takes it for complete.
-pub(crate) async fn download(export: Export, caller: &Caller) -> Result<Response, RequestError> {
-    let text_of = |line: Line| {
-        if !line.is_whole {
-            tracing::warn!(id = %line.id, "an export has only the size of a message that is too large for this worker");
-        }
-        line.text
-    };
-    let mut lines = export.lines(caller).map_ok(text_of).fuse().boxed();
-    let first = lines.try_next().await?;
-    let lines = stream::iter(first.map(Ok)).chain(lines).inspect_err(|error| tracing::warn!(%error, "export failed"));
-    let headers = [
-        (header::CONTENT_TYPE, "application/x-ndjson"),
-        (header::CONTENT_DISPOSITION, "attachment; filename=\"messages.jsonl\""),
-    ];
-    Ok((headers, Body::from_stream(lines)).into_response())
 }
 
 pub(super) async fn correct(

@@ -13,12 +13,15 @@ use queuebox_core::ports::Scope;
 use super::{
     Console, Pairs,
     access::Visitor,
+    confirmation,
     format::count,
     guard::check_form,
     page::{Page, Problem, Section},
     repair::{Asked, list, rows_of, value},
 };
 use crate::replay::{NotStopped, Outcome, Verb};
+
+const PATH: &str = "/console/cancel";
 
 /// `GET /console/cancel`.
 pub(super) async fn preview(
@@ -31,9 +34,9 @@ pub(super) async fn preview(
         without_copies: take_count(&mut pairs, "withoutCopies"),
     };
     let asked = Asked::of(Verb::Cancel, &pairs)?;
-    let request = asked.request(true)?;
+    let request = asked.request()?;
     let has_filter = request.filter.is_given() || request.all;
-    let outcome = if has_filter { Some(asked.run(&console, &visitor, true).await?) } else { None };
+    let outcome = if has_filter { Some(asked.preview(&console, &visitor).await?) } else { None };
     let not_stopped = outcome.as_ref().map_or(left_by_last, |it| it.not_stopped);
     let found = outcome.and_then(|it| it.dry_run).unwrap_or_default();
     let (rows, messages) = (rows_of(&console, asked.table, &found.sample).await?, count(found.matched, "message"));
@@ -45,6 +48,7 @@ pub(super) async fn preview(
             @else if found.matched == 0 { "No waiting message matches" }
             @else { "Cancel " (messages) "?" }
         }
+        (confirmation::notes(PATH, &pairs))
         @if not_stopped != NotStopped::default() {
             ul.consequences { @for warning in not_stopped.warnings() { li.warning { (warning) } } }
         }
@@ -59,6 +63,7 @@ pub(super) async fn preview(
             form.confirm method="post" action="/console/cancel" {
                 input type="hidden" name="token" value=(visitor.form_token);
                 @for (name, value) in pairs.iter().filter(|(name, _)| name != "token") { input type="hidden" name=(name) value=(value); }
+                (confirmation::field(&found.preview))
                 button.danger type="submit" { "Cancel " (messages) }
                 a href="/console/messages?state=waiting" { "Keep them" }
             }
@@ -106,7 +111,9 @@ pub(super) async fn act(
 ) -> Result<Redirect, Problem> {
     check_form(&visitor, value(&pairs, "token"))?;
     let asked = Asked::of(Verb::Cancel, &pairs)?;
-    let Outcome { done, not_stopped, .. } = asked.run(&console, &visitor, false).await?;
+    let preview = format!("{PATH}?{}", confirmation::filters(&pairs));
+    let Outcome { done, not_stopped, differences, .. } = asked.confirm(&console, &visitor, preview).await?;
+    let result = super::query(&confirmation::result_pairs(differences, &pairs));
     let left = format!("deadLetters={}&withoutCopies={}", not_stopped.dead_letters, not_stopped.without_copies);
-    Ok(Redirect::to(&format!("/console/cancel?table={}&done={done}&{left}", asked.table.as_str())))
+    Ok(Redirect::to(&format!("{PATH}?table={}&done={done}&{left}&{result}", asked.table.as_str())))
 }

@@ -38,6 +38,7 @@ pub(super) type Message = Path<(String, String)>;
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Fields {
     pub(super) token: Option<String>,
+    pub(super) confirm: String,
     payload: String,
     headers: String,
 }

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use super::{
     Console,
     access::Visitor,
-    encoded,
+    confirmation, encoded,
     format::{count, number},
     guard::check_form,
     list::messages,
@@ -37,6 +37,8 @@ pub(super) struct Asked {
 #[derive(Debug, Deserialize)]
 pub(super) struct Confirmation {
     token: Option<String>,
+    #[serde(default)]
+    confirm: String,
 }
 
 fn path(key: &str) -> String {
@@ -79,6 +81,7 @@ pub(super) async fn preview(
             (consequences(&found))
             form.confirm method="post" action=(path(&key)) {
                 input type="hidden" name="token" value=(visitor.form_token);
+                (confirmation::field(&found.confirm.unwrap_or_default()))
                 button.danger type="submit" { "Erase " (all) }
                 a href="/console/messages" { "Cancel" }
             }
@@ -119,7 +122,8 @@ pub(super) async fn act(
     Form(confirmation): Form<Confirmation>,
 ) -> Result<Redirect, Problem> {
     check_form(&visitor, confirmation.token.as_deref())?;
-    let (request, caller) = (Request::new(&key, true)?, Caller(visitor.name));
-    let done = erase(console.parts.history.as_ref(), &console.parts.webhooks, &request, &caller, &|_| {}).await?.rows();
+    let (request, caller) = (Request::confirming(&key, &confirmation.confirm)?, Caller(visitor.name));
+    let outcome = erase(console.parts.history.as_ref(), &console.parts.webhooks, &request, &caller, &|_| {}).await;
+    let done = outcome.map_err(|error| Problem::of_confirmation(error, path(&key)))?.rows();
     Ok(Redirect::to(&format!("{}&done={done}", path(&key))))
 }

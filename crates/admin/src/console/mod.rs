@@ -13,6 +13,7 @@
 //!
 //! Invariants:
 //! - Every rule is that of the admin API and the command line: pages only show what `causes`, `replay` and `tail` say.
+//! - A form that confirms a preview takes only the messages that the preview has shown, on whichever worker it arrives.
 //! - A page costs the same whatever the size of the tables, unless the user asks for a key or for all messages.
 //! - A page that has not read all rows says so, and never says that there are none.
 //! - Pages read without JavaScript; nothing is loaded from elsewhere, and no text of a message is ever markup.
@@ -21,12 +22,14 @@ mod access;
 mod attempts;
 mod binary;
 mod cancel;
+mod confirmation;
 mod dead_letters;
 mod deliveries;
 mod edit;
 mod endpoint;
 mod endpoints;
 mod erase;
+mod export;
 mod filters;
 mod format;
 mod groups;
@@ -67,7 +70,7 @@ use self::page::{HOME, Problem};
 pub use self::rates::Rates;
 use crate::{ManagementParts, database_check::DatabaseCheck};
 
-/// Forms are small.
+/// The form of the login is small.
 const FORM_BYTES_MAX: usize = 64 * 1024;
 
 /// What the pages share.
@@ -127,12 +130,13 @@ pub(crate) fn router(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) 
         .route("/console/messages", get(messages::show))
         .route("/console/messages/{table}/{id}", get(message::show))
         .route("/console/dead-letters", get(dead_letters::show))
-        .route("/console/dead-letters/export", get(repair::export))
+        .route(export::PATH, get(export::matching).post(export::shown))
         .route("/console/endpoint", get(endpoint::show))
         .route("/console/live", get(live::show))
         .route("/console/live/events", get(live::events))
         .route("/console/logout", post(login::log_out))
         .route("/console/{*path}", get(|| async { Problem::not_found("There is no such page.") }))
+        .layer(axum::extract::DefaultBodyLimit::max(confirmation::FORM_BYTES_MAX))
         .layer(middleware::from_fn_with_state(console.clone(), guard::guard));
     pages
         .merge(files())

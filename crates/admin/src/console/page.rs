@@ -115,32 +115,51 @@ pub(super) struct Problem {
     status: StatusCode,
     title: &'static str,
     detail: String,
+    /// The text and the address of a page that helps.
+    link: Option<(&'static str, String)>,
 }
 
 impl Problem {
+    fn new(status: StatusCode, title: &'static str, detail: String) -> Self {
+        Self { status, title, detail, link: None }
+    }
+
     pub fn forbidden(detail: impl Into<String>) -> Self {
-        Self { status: StatusCode::FORBIDDEN, title: "Not allowed", detail: detail.into() }
+        Self::new(StatusCode::FORBIDDEN, "Not allowed", detail.into())
     }
 
     pub fn not_found(detail: impl Into<String>) -> Self {
-        Self { status: StatusCode::NOT_FOUND, title: "Not found", detail: detail.into() }
+        Self::new(StatusCode::NOT_FOUND, "Not found", detail.into())
     }
 
     pub fn invalid(detail: impl std::fmt::Display) -> Self {
-        Self { status: StatusCode::BAD_REQUEST, title: "That does not work", detail: detail.to_string() }
+        Self::new(StatusCode::BAD_REQUEST, "That does not work", detail.to_string())
+    }
+
+    /// The failure of a form that confirms the preview at the address `preview`.
+    pub fn of_confirmation(error: RequestError, preview: String) -> Self {
+        match error {
+            RequestError::Outdated(_) => Self::from(error).with_link("Show what matches now", preview),
+            _ => error.into(),
+        }
+    }
+
+    pub fn with_link(self, text: &'static str, address: String) -> Self {
+        Self { link: Some((text, address)), ..self }
     }
 }
 
 impl From<RequestError> for Problem {
     fn from(error: RequestError) -> Self {
-        match &error {
-            RequestError::Database { .. } => Self {
-                status: StatusCode::SERVICE_UNAVAILABLE,
-                title: "The database does not answer",
-                detail: error.to_string(),
-            },
-            RequestError::NotFound(why) => Self::not_found(why.clone()),
-            _ => Self::invalid(error),
+        let detail = error.to_string();
+        match error {
+            RequestError::Database { .. } => {
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, "The database does not answer", detail)
+            }
+            RequestError::Outdated(_) => Self::new(StatusCode::CONFLICT, "The messages have changed", detail),
+            RequestError::Incomplete { .. } => Self::new(StatusCode::CONFLICT, "Nothing was exported", detail),
+            RequestError::NotFound(_) => Self::not_found(detail),
+            _ => Self::invalid(detail),
         }
     }
 }
@@ -157,6 +176,7 @@ impl IntoResponse for Problem {
             main.problem {
                 h1 { (self.title) }
                 p { (redact(&self.detail)) }
+                @if let Some((text, address)) = &self.link { p { a href=(address) { (text) } } }
                 p { a href=(HOME) { "Back to the overview" } }
             }
         };

@@ -21,6 +21,7 @@ use serde_json::{Map, Value, json};
 use super::{
     Console, Pairs,
     access::Visitor,
+    confirmation, export,
     format::{count, number},
     guard::check_form,
     list::messages,
@@ -28,7 +29,7 @@ use super::{
 };
 use crate::{
     admin, causes,
-    replay::{self, Caller, DryRun, Export, Outcome, Request, Verb},
+    replay::{self, Caller, DryRun, Identity, Listed, Outcome, Request, RequestError, Verb},
 };
 
 /// Messages that one request moves at most, oldest first, unless it has a limit. The rest needs another one.
@@ -47,7 +48,6 @@ impl Asked {
         let verb = match verb {
             "replay" => Verb::Replay,
             "discard" => Verb::Discard,
-            "export" => Verb::Export,
             _ => return Err(Problem::not_found("There is no such page.")),
         };
         Self::of(verb, pairs)
@@ -59,8 +59,10 @@ impl Asked {
             Some("outbox") | None => Scope::Outbox,
             Some(_) => return Err(Problem::not_found("There is no such table.")),
         };
-        let own = ["table", "token", "sample", "done"];
-        let given = pairs.iter().filter(|(name, value)| !own.contains(&name.as_str()) && !value.is_empty());
+        let is_own = |name: &str| {
+            ["table", "token", "sample", "done"].contains(&name) || confirmation::RESULT_NAMES.contains(&name)
+        };
+        let given = pairs.iter().filter(|(name, value)| !is_own(name) && !value.is_empty());
         let fields = given.map(|(name, value)| {
             (name.clone(), if name.starts_with("created") { in_utc(value) } else { value.clone() })
         });
@@ -72,22 +74,37 @@ impl Asked {
         Ok(Self { verb, table, fields })
     }
 
-    pub fn request(&self, is_dry_run: bool) -> Result<Request, Problem> {
-        let mut fields = self.fields.clone();
-        fields.insert("dryRun".to_owned(), is_dry_run.into());
-        Ok(Request::parse(self.table, self.verb, &fields)?)
+    pub fn request(&self) -> Result<Request, Problem> {
+        Ok(Request::parse(self.table, self.verb, &self.fields)?)
     }
 
-    pub async fn run(&self, console: &Console, visitor: &Visitor, is_dry_run: bool) -> Result<Outcome, Problem> {
-        let (history, routes) = (console.parts.history.as_ref(), console.parts.relay.routes.as_slice());
-        let (request, caller) = (self.request(is_dry_run)?, Caller(visitor.name.clone()));
-        let webhooks = &console.parts.webhooks;
-        let outcome = match self.verb {
-            Verb::Discard => replay::discard(history, routes, self.table, &request, &caller, &|_| {}).await?,
-            Verb::Cancel => replay::cancel_matching(history, routes, self.table, &request, &caller, &|_| {}).await?,
-            _ => replay::replay(history, routes, webhooks, self.table, &request, &caller, &|_| {}).await?,
+    /// Finds what the request would take.
+    pub async fn preview(&self, console: &Console, visitor: &Visitor) -> Result<Outcome, Problem> {
+        let mut fields = self.fields.clone();
+        fields.insert("dryRun".to_owned(), true.into());
+        let mut request = Request::parse(self.table, self.verb, &fields)?;
+        request.listed_max = confirmation::LISTED_MAX;
+        Ok(self.run(console, visitor, &request).await?)
+    }
+
+    /// Takes what the page at the address `preview` has shown.
+    pub async fn confirm(&self, console: &Console, visitor: &Visitor, preview: String) -> Result<Outcome, Problem> {
+        let request = self.request()?;
+        let outcome = match request.confirm {
+            Some(_) => self.run(console, visitor, &request).await,
+            None => Err(RequestError::Outdated("Look at a new preview.")),
         };
-        Ok(outcome)
+        outcome.map_err(|error| Problem::of_confirmation(error, preview))
+    }
+
+    async fn run(&self, console: &Console, visitor: &Visitor, request: &Request) -> Result<Outcome, RequestError> {
+        let (history, routes) = (console.parts.history.as_ref(), console.parts.relay.routes.as_slice());
+        let (webhooks, caller) = (&console.parts.webhooks, Caller(visitor.name.clone()));
+        match self.verb {
+            Verb::Discard => replay::discard(history, routes, self.table, request, &caller, &|_| {}).await,
+            Verb::Cancel => replay::cancel_matching(history, routes, self.table, request, &caller, &|_| {}).await,
+            _ => replay::replay(history, routes, webhooks, self.table, request, &caller, &|_| {}).await,
+        }
     }
 
     fn text(&self, name: &str) -> &str {
@@ -116,7 +133,7 @@ pub(super) async fn preview(
     Query(pairs): Query<Pairs>,
 ) -> Result<Html<String>, Problem> {
     let asked = Asked::parse(&verb, &pairs)?;
-    let outcome = asked.run(&console, &visitor, true).await?;
+    let outcome = asked.preview(&console, &visitor).await?;
     let found = outcome.dry_run.unwrap_or_default();
     let rows = rows_of(&console, asked.table, &found.sample).await?;
     let messages = count(found.matched, "message");
@@ -134,6 +151,8 @@ pub(super) async fn preview(
                 input type="hidden" name="token" value=(visitor.form_token);
                 @for (name, value) in pairs.iter().filter(|(name, _)| name != "token" && name != "sample") { input type="hidden" name=(name) value=(value); }
                 @for id in &found.sample { input type="hidden" name="sample" value=(id); }
+                (confirmation::field(&found.preview))
+                @if is_discard && console.shows_payloads() { button type="submit" formaction=(export::PATH) { "Export " (messages) } }
                 @if is_discard { button.danger type="submit" { "Discard " (messages) } }
                 @else { button.primary type="submit" { "Send " (messages) " again" } }
                 a href="/console/dead-letters" { "Cancel" }
@@ -176,6 +195,7 @@ async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Marku
         ul.consequences {
             @if asked.verb == Verb::Discard {
                 li { "They are deleted, and cannot be brought back." }
+                (export::advice(console))
                 @if asked.table == Scope::Inbox { li { "A sender that repeats one of them is not recognized any more." } }
             } @else {
                 @if let Some(cause) = cause { li.warning { "The cause is still there. " (prose(&cause.message())) "." } }
@@ -216,28 +236,37 @@ pub(super) async fn act(
 ) -> Result<Response, Problem> {
     check_form(&visitor, value(&pairs, "token"))?;
     let asked = Asked::parse(&verb, &pairs)?;
-    let Outcome { done, webhooks, .. } = asked.run(&console, &visitor, false).await?;
+    let path = format!("/console/dead-letters/{verb}");
+    let preview = format!("{path}?{}", confirmation::filters(&pairs));
+    let Outcome { done, webhooks, differences, .. } = asked.confirm(&console, &visitor, preview).await?;
+    let mut result = confirmation::result_pairs(differences, &pairs);
     if let Some(counts) = webhooks.describe() {
-        return Ok(replayed_webhooks(&console, &visitor, done, &counts));
+        return Ok(replayed_webhooks(&console, &visitor, done, &counts, &confirmation::notes(&path, &result)));
     }
     // One message is watched on its own page.
     let only = match asked.fields.get("ids").and_then(Value::as_array).map(Vec::as_slice) {
-        Some([Value::String(id)]) if asked.verb == Verb::Replay => Uuid::parse_str(id).ok(),
+        Some([Value::String(id)]) if asked.verb == Verb::Replay && done > 0 => Uuid::parse_str(id).ok(),
         _ => None,
     };
     if let Some(id) = only {
         return Ok(Redirect::to(&message_path(asked.table, id)).into_response());
     }
-    let sample = pairs.iter().filter(|(name, _)| name == "sample" || name == "table").cloned();
-    let pairs: Pairs = sample.chain([("done".to_owned(), done.to_string())]).collect();
-    Ok(Redirect::to(&format!("/console/dead-letters/{verb}/done?{}", super::query(&pairs))).into_response())
+    result.extend(pairs.into_iter().filter(|(name, _)| name == "sample" || name == "table"));
+    Ok(Redirect::to(&format!("{path}/done?done={done}&{}", super::query(&result))).into_response())
 }
 
 /// The result of a replay with refused webhooks. Their dead letters are gone or unchanged, so there is nothing to watch.
-pub(super) fn replayed_webhooks(console: &Console, visitor: &Visitor, done: u64, counts: &str) -> Response {
+pub(super) fn replayed_webhooks(
+    console: &Console,
+    visitor: &Visitor,
+    done: u64,
+    counts: &str,
+    notes: &Markup,
+) -> Response {
     let content = html! {
         h1 { (count(done, "message")) " sent again" }
         p { (counts) }
+        (notes)
         p { a href="/console/dead-letters" { "Back to the dead letters" } }
     };
     Page::new("Dead letters", Section::DeadLetters, content).show(console, visitor).into_response()
@@ -261,23 +290,11 @@ pub(super) async fn result(
     let rows = if verb == "discard" { Vec::new() } else { rows_of(&console, table, &ids).await? };
     let content = html! {
         h1 { @if verb == "discard" { (count(done, "message")) " discarded" } @else { (count(done, "message")) " sent again" } }
+        (confirmation::notes(&format!("/console/dead-letters/{verb}"), &pairs))
         @if !rows.is_empty() { p.muted { "What becomes of the oldest " (rows.len()) ":" } (list(&console, table, &rows).await) }
         p { a href="/console/dead-letters" { "Back to the dead letters" } }
     };
     Ok(Page::new("Dead letters", Section::DeadLetters, content).live().show(&console, &visitor))
-}
-
-/// `GET /console/dead-letters/export`.
-pub(super) async fn export(
-    State(console): State<Arc<Console>>,
-    Extension(visitor): Extension<Visitor>,
-    Query(pairs): Query<Pairs>,
-) -> Result<Response, Problem> {
-    let Asked { verb, table, fields } = Asked::parse("export", &pairs)?;
-    let (history, relay) = (console.parts.history.clone(), console.parts.relay.clone());
-    let request = Request::parse(table, verb, &fields)?;
-    let export = Export { history, relay, table, request, with_payloads: console.shows_payloads() };
-    Ok(admin::dead_letters::download(export, &Caller(visitor.name)).await?)
 }
 
 pub(super) async fn rows_of(console: &Console, table: Scope, ids: &[Uuid]) -> Result<Vec<HistoryRow>, Problem> {
@@ -305,6 +322,7 @@ pub(super) fn of_message(visitor: &Visitor, table: Scope, row: &HistoryRow) -> M
                     input type="hidden" name="token" value=(visitor.form_token);
                     input type="hidden" name="table" value=(name);
                     input type="hidden" name="ids" value=(row.id);
+                    (confirmation::field(&Listed::of(Identity::Ending, [row])))
                     button.primary type="submit" { "Send again" }
                 }
                 a.button href={ (message_path(table, row.id)) "/correct" } { "Correct…" }

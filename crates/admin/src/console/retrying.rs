@@ -9,14 +9,15 @@ use maud::{Markup, html};
 use queuebox_core::ports::Scope;
 
 use super::{
-    Console,
     access::Visitor,
+    confirmation,
     edit::{Fields, Message, Shared, find},
     format::short,
     guard::check_form,
     page::{Page, Problem, Section, message_path, name},
+    repair::list,
 };
-use crate::replay::{self, Caller, Decision, Entry, is_retrying, is_unfinished};
+use crate::replay::{self, Caller, Decision, Entry, Identity, Listed, is_retrying, is_unfinished};
 
 /// The buttons on the page of a message.
 pub(super) fn actions(visitor: &Visitor, table: Scope, entry: &Entry) -> Markup {
@@ -45,6 +46,7 @@ pub(super) async fn confirm(
 ) -> Result<Html<String>, Problem> {
     let (table, entry) = find(&console, &message).await?;
     let row = &entry.entry.row;
+    let rows = replay::waiting_copies(console.parts.history.as_ref(), table, row.id).await?;
     let content = html! {
         h1 { "Give up " (short(name(row), 120)) "?" }
         ul.consequences {
@@ -54,9 +56,11 @@ pub(super) async fn confirm(
         }
         form.confirm method="post" {
             input type="hidden" name="token" value=(visitor.form_token);
+            (confirmation::field(&Listed::of(Identity::Id, &rows)))
             button.danger type="submit" { "Give up the message" }
             a href=(message_path(table, row.id)) { "Keep trying" }
         }
+        (list(&console, table, &rows).await)
     };
     Ok(Page::new("Give up a message", Section::Messages, content).show(&console, &visitor))
 }
@@ -68,7 +72,11 @@ pub(super) async fn try_now(
     Path(message): Message,
     Form(fields): Form<Fields>,
 ) -> Result<Redirect, Problem> {
-    decide(&console, &visitor, &message, &fields, Decision::TryNow).await
+    check_form(&visitor, fields.token.as_deref())?;
+    let (table, entry) = find(&console, &message).await?;
+    let id = entry.entry.row.id;
+    replay::decide(console.parts.history.as_ref(), table, id, Decision::TryNow, &Caller(visitor.name)).await?;
+    Ok(Redirect::to(&message_path(table, id)))
 }
 
 /// `POST /console/messages/{table}/{id}/give-up`.
@@ -78,19 +86,10 @@ pub(super) async fn give_up(
     Path(message): Message,
     Form(fields): Form<Fields>,
 ) -> Result<Redirect, Problem> {
-    decide(&console, &visitor, &message, &fields, Decision::GiveUp).await
-}
-
-async fn decide(
-    console: &Console,
-    visitor: &Visitor,
-    message: &(String, String),
-    fields: &Fields,
-    decision: Decision,
-) -> Result<Redirect, Problem> {
-    check_form(visitor, fields.token.as_deref())?;
-    let (table, entry) = find(console, message).await?;
+    check_form(&visitor, fields.token.as_deref())?;
+    let (table, entry) = find(&console, &message).await?;
     let id = entry.entry.row.id;
-    replay::decide(console.parts.history.as_ref(), table, id, decision, &Caller(visitor.name.clone())).await?;
+    let shown = Listed::parse(&fields.confirm).unwrap_or_default();
+    replay::give_up_shown(console.parts.history.as_ref(), table, id, &shown, &Caller(visitor.name)).await?;
     Ok(Redirect::to(&message_path(table, id)))
 }

@@ -1,4 +1,6 @@
+mod confirmations;
 mod dead_letters;
+mod exports;
 mod lists;
 mod read_only;
 
@@ -62,6 +64,26 @@ fn cookie(headers: &HeaderMap, name: &str) -> String {
     let all = headers.get_all(header::SET_COOKIE).iter().map(|value| value.to_str().unwrap());
     let found = all.map(|line| line.split(';').next().unwrap()).find(|pair| pair.starts_with(name));
     found.unwrap_or_else(|| panic!("no cookie {name} in {headers:?}")).to_owned()
+}
+
+/// The hidden fields of the first form on a page that is bound to a preview, with the token of the cookie that [`submit`] sends.
+fn confirmation(page: &str) -> String {
+    let form = page.split("<form").find(|form| form.contains("name=\"confirm\"")).unwrap_or_else(|| panic!("{page}"));
+    let inputs = form.split_once("</form>").unwrap().0.split("<input type=\"hidden\" name=\"").skip(1);
+    let fields = inputs.map(|input| input.split_once("\" value=\"").unwrap()).map(|(name, rest)| {
+        let value = if name == "token" { id(9).to_string() } else { rest.split_once('"').unwrap().0.to_owned() };
+        (name.to_owned(), value)
+    });
+    super::query(&fields.collect())
+}
+
+/// Sends a form, and returns the page that a browser would then show.
+async fn submit(world: &World, path: &str, body: &str) -> (StatusCode, HeaderMap, String) {
+    let response = send(world, form(path).header("cookie", format!("queuebox-form={}", id(9))), body).await;
+    match response.1.get(header::LOCATION) {
+        Some(next) => get(world, next.to_str().unwrap()).await,
+        None => response,
+    }
 }
 
 #[tokio::test]
@@ -142,7 +164,7 @@ async fn a_change_needs_a_form_of_this_origin() {
     let token = own.split_once('=').unwrap().1.to_owned();
     assert!(page.contains(&token), "the form has it");
     let path = "/console/dead-letters/replay";
-    let body = format!("token={token}&ids={}", id(1));
+    let body = confirmation(&page).replace(&super::encoded(&id(9).to_string()), &token);
 
     let without_cookie = form(path);
     let without_token = form(path).header("cookie", &own);
@@ -237,8 +259,9 @@ async fn payloads_can_be_hidden_everywhere() {
         !get(&world, "/console/messages?q=1.10").await.2.contains("/console/messages/outbox/"),
         "a search would tell it"
     );
-    for path in [&format!("{path}/correct"), "/console/dead-letters/export", "/admin/outbox/export"] {
-        let (status, _, body) = get(&world, path).await;
+    let exports = ["/console/dead-letters", "/admin/outbox"].map(|at| format!("{at}/export?allowIncomplete=true"));
+    for path in exports.into_iter().chain([format!("{path}/correct")]) {
+        let (status, _, body) = get(&world, &path).await;
         assert!(status == StatusCode::OK && !body.contains("1.10"), "{path}: {body}");
     }
     let entry = world.get(&format!("/admin/outbox/{}", id(1))).await.1;

@@ -17,13 +17,14 @@ use queuebox_core::{
 use super::{
     Console, Pairs,
     access::Visitor,
+    confirmation,
     format::count,
     guard::check_form,
     list::{self, Rows},
     page::{Page, Problem, Section},
     repair::{Asked, replayed_webhooks, rows_of, value},
 };
-use crate::replay::{self, Caller, Decision, RequestError, Verb, is_unfinished};
+use crate::replay::{self, Caller, Decision, Identity, Listed, RequestError, Verb, is_unfinished};
 
 const PATH: &str = "/console/ticked";
 /// A list has fewer rows of each table.
@@ -76,10 +77,11 @@ static ACTIONS: [Action; 4] = [
     },
 ];
 
-/// Puts the buttons that apply to its rows above a table.
+/// Puts the buttons that apply to its rows above a table. After Back, browsers would restore the ticks by their position,
+/// which other messages may have by then. `autocomplete` forbids that, and the script restores them by their ids.
 pub(super) fn form(rows: &Rows<'_>, table: &Markup) -> Markup {
     html! {
-        form.ticked action=(PATH) {
+        form.ticked action=(PATH) autocomplete="off" {
             div.actions {
                 label.tick.all { input type="checkbox" data-all; "All" }
                 span.muted { "Ticked messages:" }
@@ -133,10 +135,12 @@ pub(super) async fn preview(
                 input type="hidden" name="token" value=(visitor.form_token);
                 input type="hidden" name="verb" value=(action.name);
                 @for (table, row) in &rows { input type="hidden" name=(table.as_str()) value=(row.id); }
+                @if let Some(verb) = action.verb { (confirmation::field(&Listed::of(Identity::of(verb), rows.iter().map(|(_, row)| *row)))) }
                 button.danger[is_harmful].primary[!is_harmful] type="submit" { (command) }
             }
         }
-        @if skipped > 0 { p.note { "This skips " (count(skipped, "ticked message")) " whose state does not allow it. For a routed message, tick its copies." } }
+        @if skipped > 0 && done.is_some() { p.note { "Skipped " (count(skipped, "ticked message")) " whose state has changed since the preview, or does not allow it." } }
+        @else if skipped > 0 { p.note { "This skips " (count(skipped, "ticked message")) " whose state does not allow it. For a routed message, tick its copies." } }
         @if !rows.is_empty() { (list::messages(&console, &rows).await) }
         p { a href="/console/messages" { "Back to the messages" } }
     };
@@ -151,14 +155,14 @@ pub(super) async fn act(
 ) -> Result<Response, Problem> {
     check_form(&visitor, value(&pairs, "token"))?;
     let (action, mut done) = (action(&pairs)?, 0);
+    let preview = format!("{PATH}?{}", confirmation::filters(&pairs));
     let mut webhook_counts = None;
     for table in [Scope::Outbox, Scope::Inbox] {
-        let mut rows = read(&console, &pairs, table).await?;
-        rows.retain(action.applies_to);
+        let rows = read(&console, &pairs, table).await?;
         done += match action.verb {
             _ if rows.is_empty() => 0,
             Some(verb) => {
-                let outcome = request(verb, table, &rows)?.run(&console, &visitor, false).await?;
+                let outcome = request(verb, table, &rows, &pairs)?.confirm(&console, &visitor, preview.clone()).await?;
                 webhook_counts = outcome.webhooks.describe();
                 outcome.done
             }
@@ -166,15 +170,16 @@ pub(super) async fn act(
         };
     }
     if let Some(counts) = webhook_counts {
-        return Ok(replayed_webhooks(&console, &visitor, done, &counts));
+        return Ok(replayed_webhooks(&console, &visitor, done, &counts, &html! {}));
     }
     pairs.retain(|(name, _)| ["verb", "outbox", "inbox"].contains(&name.as_str()));
     Ok(Redirect::to(&format!("{PATH}?{}&done={done}", super::query(&pairs))).into_response())
 }
 
-fn request(verb: Verb, table: Scope, rows: &[HistoryRow]) -> Result<Asked, Problem> {
+fn request(verb: Verb, table: Scope, rows: &[HistoryRow], form: &Pairs) -> Result<Asked, Problem> {
     let mut fields = vec![("table".to_owned(), table.as_str().to_owned())];
     fields.extend(rows.iter().map(|row| ("ids".to_owned(), row.id.to_string())));
+    fields.extend(form.iter().filter(|(name, _)| name == "confirm").cloned());
     if verb == Verb::Replay {
         fields
             .push(("state".to_owned(), if table == Scope::Outbox { "dead,sent" } else { "dead,processed" }.to_owned()));
@@ -184,7 +189,7 @@ fn request(verb: Verb, table: Scope, rows: &[HistoryRow]) -> Result<Asked, Probl
 
 async fn try_now(console: &Console, visitor: &Visitor, table: Scope, rows: &[HistoryRow]) -> Result<u64, Problem> {
     let (caller, mut done) = (Caller(visitor.name.clone()), 0);
-    for row in rows {
+    for row in rows.iter().filter(|row| is_unfinished(row)) {
         match replay::decide(console.parts.history.as_ref(), table, row.id, Decision::TryNow, &caller).await {
             // A worker has taken it meanwhile.
             Err(RequestError::WrongState(_) | RequestError::NotFound(_)) => {}

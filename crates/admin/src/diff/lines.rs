@@ -66,8 +66,8 @@ impl Fields<'_> {
 }
 
 impl Lines {
-    /// Returns `None` for an empty line, and for a further copy of a message. Without an `id`, a message gets one that
-    /// ends with the number of its line.
+    /// Returns `None` for an empty line, an erased message, and a further copy of a message. Without an `id`, a message
+    /// gets one that ends with the number of its line.
     ///
     /// # Errors
     /// What is wrong with the line. It quotes no value.
@@ -87,8 +87,12 @@ impl Lines {
         let id = parent_id.or(fields.take("id", "a UUID")?);
         let id = id.unwrap_or_else(|| format!("{number:032}").parse().unwrap_or_default());
         let topic = fields.text("topic")?.ok_or("topic: required")?;
+        if fields.0.get("ending").is_some_and(|ending| ending.get() == r#""erased""#) {
+            return Ok(None);
+        }
         if fields.0.contains_key("omitted") {
-            return Err("omitted: the export has only the size of this message; export it with more memory".to_owned());
+            let advice = "export it on the command line, with more memory if it is large";
+            return Err(format!("omitted: the export lacks the content of this message; {advice}"));
         }
         let (payload, format) = fields.payload()?;
         let created_at = fields.text("createdAt")?.map_or_else(|| Ok(jiff::Timestamp::now()), |text| text.parse());

@@ -61,14 +61,14 @@ pub(crate) async fn outlast_reads() {
     tokio::time::sleep(FRESH_FOR + Duration::from_secs(1)).await;
 }
 
-/// Cancels the rows that still wait, and returns their number.
+/// Cancels the rows that still wait, and returns their ids.
 pub(super) async fn cancel_rows(
     history: &dyn MessageHistory,
     table: Scope,
     ids: &[Uuid],
     deletes: bool,
     caller: &Caller,
-) -> Result<u64, Fault> {
+) -> Result<Vec<Uuid>, Fault> {
     let mut tried = 1;
     let cancelled = loop {
         match history.cancel(table, ids, &caller.0).await {
@@ -79,7 +79,7 @@ pub(super) async fn cancel_rows(
     if deletes && !cancelled.is_empty() {
         history.discard(table, &cancelled).await?;
     }
-    Ok(cancelled.len() as u64)
+    Ok(cancelled)
 }
 
 /// The ids that stop these rows at one destination. Each row comes with the destinations of its route. If it has no copies

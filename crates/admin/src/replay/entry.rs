@@ -63,6 +63,42 @@ pub struct Entry {
     _permit: Option<Arc<SemaphorePermit<'static>>>,
 }
 
+/// Why an entry lacks content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Lack {
+    /// This process has no room for its payload or its headers.
+    TooLarge,
+    /// `admin.showPayloads` is false.
+    Hidden,
+    /// Its content was erased.
+    Erased,
+}
+
+impl Lack {
+    /// What follows "because", and how to get the content.
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Self::TooLarge => {
+                "it is too large for this process. To get it whole, run \"queuebox dead-letters export\" with more memory, \
+                 for example outside of the worker's pod. On MySQL, JSON must also fit into max_allowed_packet."
+            }
+            Self::Hidden => "admin.showPayloads is false. To get the payloads, run \"queuebox dead-letters export\".",
+            Self::Erased => "it was erased.",
+        }
+    }
+}
+
+/// The field `omitted` of an entry.
+#[derive(Serialize)]
+struct OmittedView {
+    #[serde(flatten)]
+    sizes: Omitted,
+    /// Why the payload is missing, unless its size says so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    payload: Option<Lack>,
+}
+
 /// Rows of the inbox, which have a source, have no such limit.
 fn fill_max_attempts(row: &mut HistoryRow, relay: &Relay) {
     if row.source.is_none() {
@@ -113,6 +149,17 @@ impl Entry {
             self.children = children(history, row.id).await?.into_iter().map(Item).collect();
         }
         Ok(self)
+    }
+
+    /// `None` if the entry has the whole message.
+    pub fn lack(&self) -> Option<Lack> {
+        if self.entry.row.is_erased() {
+            Some(Lack::Erased)
+        } else if self.is_payload_hidden {
+            Some(Lack::Hidden)
+        } else {
+            (!self.entry.omitted.is_nothing()).then_some(Lack::TooLarge)
+        }
     }
 
     /// `None` if the table does not keep them.
@@ -332,9 +379,10 @@ impl Serialize for Entry {
             map.serialize_entry(name, value)?;
         }
         // Users want to see the payload, so it is shown exactly as stored. On SQLite it may not be JSON.
-        let omitted @ Omitted { payload_bytes, header_bytes } = self.entry.omitted;
+        let sizes @ Omitted { payload_bytes, header_bytes } = self.entry.omitted;
+        let omitted = OmittedView { sizes, payload: self.lack().filter(|lack| *lack != Lack::TooLarge) };
         match serde_json::from_str::<&RawValue>(&self.entry.payload) {
-            _ if self.is_payload_hidden || payload_bytes.is_some() => {}
+            _ if omitted.payload.is_some() || payload_bytes.is_some() => {}
             _ if self.entry.format != Format::Json => {
                 let bytes = (self.entry.format != Format::Absent).then(|| BASE64.encode(&self.entry.bytes));
                 map.serialize_entry("payload", &Value::Null)?;
@@ -347,7 +395,7 @@ impl Serialize for Entry {
         if header_bytes.is_none() {
             map.serialize_entry("headers", &shown_headers(&self.entry.headers))?;
         }
-        if !omitted.is_nothing() {
+        if self.lack().is_some() {
             map.serialize_entry("omitted", &omitted)?;
         }
         for (column, value) in self.entry.attributes.iter() {

@@ -6,13 +6,18 @@ use futures::{Stream, stream};
 use queuebox_api::checked::Relay;
 use queuebox_core::{
     Uuid,
+    message::State,
     ports::{MessageHistory, Scope, history::HistoryRow},
     redact::redact,
 };
 use queuebox_engine::memory::MemoryLimit;
 
 use super::{
-    Caller, Entry, Request, RequestError, matching::Matcher, pages::Pages, routing::Rerouting, walk::add_copies,
+    Caller, Entry, Identity, Lack, Listed, Request, RequestError, Summary, Verb,
+    matching::Matcher,
+    pages::Pages,
+    routing::Rerouting,
+    walk::{add_copies, shown_rows},
 };
 
 /// What to export.
@@ -35,8 +40,10 @@ pub struct Line {
     pub id: Uuid,
     /// Its JSON, with a line break.
     pub text: String,
-    /// False if the text has `omitted` instead of a part that this process has no room for.
-    pub is_whole: bool,
+    /// Why the text has `omitted` instead of some of the content, if it has.
+    pub lack: Option<Lack>,
+    /// Lets a discard with the same filter take the dead letters up to this line, and no others.
+    pub exported: Summary,
 }
 
 struct Scan {
@@ -44,7 +51,10 @@ struct Scan {
     page: vec::IntoIter<HistoryRow>,
     /// `None` until the first line is asked for.
     pages: Option<Pages>,
+    /// The preview that the request confirms. It is read together with the first line.
+    shown: Option<Listed>,
     written: u64,
+    exported: Summary,
 }
 
 impl Export {
@@ -52,7 +62,14 @@ impl Export {
     pub fn lines(self, caller: &Caller) -> impl Stream<Item = Result<Line, RequestError>> + Send + use<> {
         let table = self.table.as_str();
         tracing::info!(caller = redact(&caller.0), filter = redact(&self.request.given), "export of the {table}");
-        let scan = Scan { export: self, page: Vec::new().into_iter(), pages: None, written: 0 };
+        let scan = Scan {
+            export: self,
+            page: Vec::new().into_iter(),
+            pages: None,
+            shown: None,
+            written: 0,
+            exported: Summary::default(),
+        };
         stream::try_unfold(scan, |mut scan| async move { Ok(scan.next().await?.map(|line| (line, scan))) })
     }
 }
@@ -64,6 +81,7 @@ impl Scan {
         let pages = match &mut self.pages {
             Some(pages) => pages,
             None => {
+                self.shown = shown_rows(history.as_ref(), &relay.routes, *table, request, Verb::Discard).await?;
                 let mut filter = matcher.in_database(states.clone());
                 add_copies(history.as_ref(), *table, &mut filter.ids).await?;
                 self.pages.insert(Pages::new(*table, filter, false))
@@ -76,7 +94,8 @@ impl Scan {
                 self.page = rows.into_iter();
                 continue;
             };
-            if !matcher.matches_list(history.as_ref(), &mut rerouting, &row).await? {
+            let is_shown = self.shown.as_ref().is_none_or(|shown| shown.covers(Identity::Ending, &row));
+            if !is_shown || !matcher.matches_list(history.as_ref(), &mut rerouting, &row).await? {
                 continue;
             }
             // It may have been replayed or deleted since its page was read.
@@ -88,9 +107,13 @@ impl Scan {
             let Some(entry) = entry.filter(|entry| states.contains(&entry.entry.row.state)) else { continue };
             let entry = entry.with_max_attempts(relay);
             self.written += 1;
+            // An export also has the rows that a replay would send to the destination of its filter. A discard leaves those.
+            if entry.entry.row.state == State::Dead && matcher.matches(&entry.entry.row) {
+                self.exported.add(Identity::Ending, &entry.entry.row);
+            }
             let json = serde_json::to_string(&entry);
             let json = json.map_err(|error| RequestError::Invalid(format!("{}: {error}", row.id)))?;
-            return Ok(Some(Line { id: row.id, text: line(&json), is_whole: entry.entry.omitted.is_nothing() }));
+            return Ok(Some(Line { id: row.id, text: line(&json), lack: entry.lack(), exported: self.exported }));
         }
         Ok(None)
     }

@@ -7,7 +7,9 @@
 //!   The database repeats that condition in each statement, whatever was read before.
 //! - Rows are moved in the order of their first delivery, so each batch that is committed continues the one before it.
 //! - A dry run uses the same scan as a run that moves rows.
+//! - A request that confirms a dry run takes only rows of its [`Preview`].
 
+mod binding;
 mod cancelling;
 mod cursor;
 mod edit;
@@ -16,6 +18,7 @@ mod export;
 mod groups;
 mod keys;
 mod matching;
+mod preview;
 mod reason;
 mod request;
 mod requeue;
@@ -24,17 +27,19 @@ mod routing;
 mod walk;
 mod webhooks;
 
-use queuebox_core::{Fault, redact::redact};
+use queuebox_core::{Fault, Uuid, redact::redact};
 use queuebox_engine::pages::{self, BATCH};
 
 pub use self::{
+    binding::Differences,
     cancelling::NotStopped,
     cursor::Cursor,
     edit::{Cancelled, Corrected, Correction, cancel, correct},
-    entry::{Entry, Item, Page, list, outline, show},
+    entry::{Entry, Item, Lack, Page, list, outline, show},
     export::{Export, Line},
     groups::{GROUPS_MAX, Group, Groups, groups},
     keys::StillHeld,
+    preview::{Listed, Preview, Summary},
     request::{Filter, Request, Verb},
     retrying::{Decided, Decision, decide, try_destination_now, try_endpoint_now},
     walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
@@ -44,8 +49,9 @@ pub(crate) use self::{
     cancelling::outlast_reads,
     entry::{SMALL_PAYLOAD_MAX, children, show_up_to, shown_headers},
     matching::{Matcher, NO_DESTINATION},
+    preview::Identity,
     request::unknown_field,
-    retrying::{is_retrying, is_unfinished},
+    retrying::{give_up_shown, is_retrying, is_unfinished, waiting_copies},
     routing::{destinations, holding, is_conditional, is_stopped},
     webhooks::is_refused_webhook,
 };
@@ -65,6 +71,17 @@ pub enum RequestError {
     /// The state of the message does not allow the change.
     #[error("{0}")]
     WrongState(String),
+    /// The messages of a [`Summary`] were not found again. The text says what to do.
+    #[error("Nothing was changed: the messages are no longer those of the preview, or the filters differ. {0}")]
+    Outdated(&'static str),
+    /// An export has met a message that it can't write whole.
+    #[error("The export would lack the content of message {id}, because {}", .lack.explanation())]
+    Incomplete {
+        /// The message.
+        id: Uuid,
+        /// Why its content is missing.
+        lack: Lack,
+    },
     /// The database failed. Earlier batches are committed.
     #[error("The database failed: {}{}", redact(&fault.detail), so_far(*.done))]
     Database {

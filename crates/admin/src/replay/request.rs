@@ -10,7 +10,7 @@ use queuebox_core::{
 };
 use serde_json::{Map, Value};
 
-use super::{Cursor, RequestError, reason::reason};
+use super::{Cursor, Preview, RequestError, reason::reason};
 
 /// What to do with matching rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +97,12 @@ pub struct Request {
     pub limit: Option<u64>,
     /// Whether to only count the rows.
     pub dry_run: bool,
+    /// For a dry run: the most rows that its [`Preview`] lists one by one.
+    pub listed_max: usize,
+    /// The result of a dry run. The request then takes no other rows. An export takes that of a discard.
+    pub confirm: Option<Preview>,
+    /// For an export: whether it may succeed although it lacks content.
+    pub allow_incomplete: bool,
     /// For a replay of the inbox: whether to include rows with a body that was never accepted (contract 11, rule 7).
     pub include_rejected: bool,
     /// For a replay of the outbox: the destination that gets the rows instead of that of the filter.
@@ -146,11 +152,12 @@ impl Request {
         let filters: &[&str] = if table == Scope::Outbox { &OUTBOX_FILTERS } else { &INBOX_FILTERS };
         let more: &[&str] = match (verb, table) {
             (Verb::List, _) => &["limit", "cursor"],
-            (Verb::Export | Verb::Group, _) => &["limit"],
-            (Verb::Replay, Scope::Inbox) => &["limit", "dryRun", "includeRejected"],
-            (Verb::Replay, Scope::Outbox) => &["limit", "dryRun", "to"],
-            (Verb::Cancel, _) => &["limit", "dryRun", "all", "delete"],
-            _ => &["limit", "dryRun"],
+            (Verb::Group, _) => &["limit"],
+            (Verb::Export, _) => &["limit", "confirm", "allowIncomplete"],
+            (Verb::Replay, Scope::Inbox) => &["limit", "dryRun", "confirm", "includeRejected"],
+            (Verb::Replay, Scope::Outbox) => &["limit", "dryRun", "confirm", "to"],
+            (Verb::Cancel, _) => &["limit", "dryRun", "confirm", "all", "delete"],
+            (Verb::Discard, _) => &["limit", "dryRun", "confirm"],
         };
         [filters, more].concat()
     }
@@ -162,7 +169,10 @@ impl Request {
     /// filter at all is checked when the request is carried out.
     pub fn parse(table: Scope, verb: Verb, fields: &Map<String, Value>) -> Result<Self, RequestError> {
         let known = Self::fields(table, verb);
-        let mut request = Self { given: Value::Object(fields.clone()).to_string(), ..Self::default() };
+        // A preview may be far too long for the log.
+        let logged = fields.iter().filter(|(name, _)| *name != "confirm");
+        let logged = logged.map(|(name, value)| (name.clone(), value.clone())).collect();
+        let mut request = Self { given: Value::Object(logged).to_string(), ..Self::default() };
         for (name, value) in fields {
             if !known.contains(&name.as_str()) {
                 return Err(RequestError::Invalid(unknown_field(name, &known)));
@@ -181,6 +191,9 @@ impl Request {
         }
         if request.all && request.filter.is_given() {
             return Err(RequestError::Invalid("all: must not be set together with a filter".to_owned()));
+        }
+        if request.dry_run && request.confirm.is_some() {
+            return Err(RequestError::Invalid("confirm: must not be set together with dryRun".to_owned()));
         }
         Ok(request)
     }
@@ -215,6 +228,11 @@ impl Request {
             "limit" => self.limit = Some(limit(verb, value)?),
             "to" => self.to = Some(text(value)?.to_owned()),
             "dryRun" => self.dry_run = yes_or_no(value)?,
+            "confirm" => {
+                let preview = Preview::parse(text(value)?);
+                self.confirm = Some(preview.ok_or("invalid value; use the one that a dry run has returned")?);
+            }
+            "allowIncomplete" => self.allow_incomplete = yes_or_no(value)?,
             "all" => self.all = yes_or_no(value)?,
             "delete" => self.delete = yes_or_no(value)?,
             "includeRejected" => self.include_rejected = yes_or_no(value)?,

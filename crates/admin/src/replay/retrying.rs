@@ -15,7 +15,7 @@ use queuebox_core::{
 use queuebox_engine::pages::Pages;
 use serde::Serialize;
 
-use super::{Caller, RequestError, edit::copies, outlast_reads, routing::destinations};
+use super::{Caller, Identity, Listed, RequestError, edit::copies, outlast_reads, routing::destinations};
 
 /// What becomes of the message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +60,15 @@ pub async fn decide(
     decision: Decision,
     caller: &Caller,
 ) -> Result<Decided, RequestError> {
+    change(history, table, id, waiting_copies(history, table, id).await?, decision, caller).await
+}
+
+/// The rows that a decision about this message changes.
+pub(crate) async fn waiting_copies(
+    history: &dyn MessageHistory,
+    table: Scope,
+    id: Uuid,
+) -> Result<Vec<HistoryRow>, RequestError> {
     let mut rows = copies(history, table, id).await?;
     rows.retain(is_unfinished);
     // If some copies are being retried, the request is about those.
@@ -69,6 +78,33 @@ pub async fn decide(
     if rows.is_empty() {
         return Err(RequestError::WrongState(format!("Message {id} is finished, so it does not wait.")));
     }
+    Ok(rows)
+}
+
+/// Gives up those copies of a message that were shown.
+pub(crate) async fn give_up_shown(
+    history: &dyn MessageHistory,
+    table: Scope,
+    id: Uuid,
+    shown: &Listed,
+    caller: &Caller,
+) -> Result<Decided, RequestError> {
+    let mut rows = copies(history, table, id).await?;
+    rows.retain(|row| is_unfinished(row) && shown.covers(Identity::Id, row));
+    if rows.is_empty() {
+        return Err(RequestError::WrongState(format!("What was shown of message {id} no longer waits.")));
+    }
+    change(history, table, id, rows, Decision::GiveUp, caller).await
+}
+
+async fn change(
+    history: &dyn MessageHistory,
+    table: Scope,
+    id: Uuid,
+    rows: Vec<HistoryRow>,
+    decision: Decision,
+    caller: &Caller,
+) -> Result<Decided, RequestError> {
     let (caller, mut changed) = (redact(&caller.0), 0);
     let code = if table == Scope::Outbox { DeadCode::Attempts } else { DeadCode::Handler }.as_str();
     for row in rows {

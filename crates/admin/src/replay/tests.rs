@@ -74,13 +74,13 @@ fn wrong_fields_are_refused_by_name() {
             Outbox,
             Verb::Replay,
             json!({"source": "a"}),
-            "unknown field \"source\": must be one of state, ids, topic, topics, destination, endpoint, key, code, error, reason, createdAfter, createdBefore, limit, dryRun, to",
+            "unknown field \"source\": must be one of state, ids, topic, topics, destination, endpoint, key, code, error, reason, createdAfter, createdBefore, limit, dryRun, confirm, to",
         ),
         (
             Outbox,
             Verb::Replay,
             json!({"includeRejected": true}),
-            "unknown field \"includeRejected\": must be one of state, ids, topic, topics, destination, endpoint, key, code, error, reason, createdAfter, createdBefore, limit, dryRun, to",
+            "unknown field \"includeRejected\": must be one of state, ids, topic, topics, destination, endpoint, key, code, error, reason, createdAfter, createdBefore, limit, dryRun, confirm, to",
         ),
         (
             Outbox,
@@ -266,12 +266,15 @@ async fn a_dry_run_counts_what_would_move() {
     let memory = outbox((1..=12).map(row));
     let answer = run(&memory, Scope::Outbox, Verb::Replay, &[], json!({"topic": "a", "dryRun": true})).await;
     let sample: Vec<_> = (1..=10).map(id).collect();
-    assert_eq!(answer, json!({"moved": 0, "matched": 12, "keys": 2, "sample": sample}));
+    assert_eq!(answer, json!({"moved": 0, "matched": 12, "keys": 2, "sample": sample, "confirm": answer["confirm"]}));
     assert_eq!(*memory.batches.lock().unwrap(), [0_usize; 0]);
 
     let answer =
         run(&memory, Scope::Outbox, Verb::Discard, &[], json!({"topic": "a", "limit": 3, "dryRun": true})).await;
-    assert_eq!(answer, json!({"discarded": 0, "matched": 3, "keys": 2, "sample": [id(1), id(2), id(3)]}));
+    assert_eq!(
+        answer,
+        json!({"discarded": 0, "matched": 3, "keys": 2, "sample": [id(1), id(2), id(3)], "confirm": answer["confirm"]})
+    );
     assert_eq!(memory.states().len(), 12);
 }
 

@@ -1,6 +1,6 @@
 //! Scans rows, oldest first, page by page (contract 11, rules 4 to 7).
 
-use std::collections::HashSet;
+use std::{collections::HashSet, time::Duration};
 
 use queuebox_api::checked::Route;
 use queuebox_core::{
@@ -16,11 +16,13 @@ use queuebox_engine::inbox::intake::WebhookReplay;
 
 use super::{
     BATCH, Request, RequestError, Verb,
+    binding::{Binding, Differences},
     cancelling::{NotStopped, cancel_rows, copies_for, has_failed, outlast_reads},
     is_stopped,
     keys::{Keys, StillHeld},
     matching::Matcher,
     pages::Pages,
+    preview::{Identity, Listed, Preview, Recorder, Summary},
     requeue::Requeue,
     routing::{Rerouting, can_have_copy, has_stopped_code, is_expired_holder, without_evaluation},
     webhooks::{WebhookCounts, is_refused_webhook},
@@ -28,6 +30,8 @@ use super::{
 
 /// Maximum number of ids that a dry run shows.
 const SAMPLE: usize = 10;
+/// Time within which a worker's statement has usually committed.
+const COMMIT_TIME: Duration = Duration::from_secs(1);
 
 /// Who sent the request, for the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +49,8 @@ pub struct DryRun {
     pub keys: u64,
     /// Their first ids.
     pub sample: Vec<Uuid>,
+    /// Lets a request take these rows and no others.
+    pub preview: Preview,
 }
 
 /// The result.
@@ -70,6 +76,8 @@ pub struct Outcome {
     pub webhooks: WebhookCounts,
     /// What a cancellation has left.
     pub not_stopped: NotStopped,
+    /// Of a request that confirms a preview.
+    pub differences: Differences,
 }
 
 impl Outcome {
@@ -85,6 +93,13 @@ impl Outcome {
             answer.insert("matched".to_owned(), dry_run.matched.into());
             answer.insert("keys".to_owned(), dry_run.keys.into());
             answer.insert("sample".to_owned(), dry_run.sample.iter().map(Uuid::to_string).collect());
+            answer.insert("confirm".to_owned(), dry_run.preview.to_string().into());
+        }
+        if self.differences.not_shown > 0 {
+            answer["notShown"] = self.differences.not_shown.into();
+        }
+        if self.differences.changed_or_gone > 0 {
+            answer["changedOrGone"] = self.differences.changed_or_gone.into();
         }
         if let Some(answer) = answer.as_object_mut().filter(|_| self.without_route > 0) {
             answer.insert("withoutRoute".to_owned(), self.without_route.into());
@@ -112,7 +127,7 @@ impl Outcome {
 /// are received again through `webhooks` instead.
 ///
 /// # Errors
-/// No filter, or the database failed; batches before that are committed. Dropping the future ends the walk between two
+/// No filter, an outdated preview, or the database failed; batches before that are committed. Dropping the future ends the walk between two
 /// batches.
 pub async fn replay(
     history: &dyn MessageHistory,
@@ -157,6 +172,39 @@ pub async fn cancel_matching(
     Walk::new(history, routes, table, request, Verb::Cancel).run(caller, progress).await
 }
 
+/// The rows of the preview that `request` confirms, if it does. `verb` is that of the preview.
+pub(super) async fn shown_rows(
+    history: &dyn MessageHistory,
+    routes: &[Route],
+    table: Scope,
+    request: &Request,
+    verb: Verb,
+) -> Result<Option<Listed>, RequestError> {
+    let summary = match &request.confirm {
+        None => return Ok(None),
+        Some(Preview::Listed(listed)) => return Ok(Some(listed.clone())),
+        Some(Preview::Summary(summary)) => *summary,
+    };
+    let extent = Extent { limit: summary.count, until_us: summary.newest_us, listed_max: usize::MAX };
+    let (found, found_summary) = Walk::new(history, routes, table, request, verb).count(extent, &|_| {}).await?;
+    match found.preview {
+        Preview::Listed(listed) if found_summary == summary => Ok(Some(listed)),
+        _ if verb == Verb::Cancel => Err(RequestError::Outdated(
+            "Look at a new preview. If workers are delivering these messages, pause their destination first.",
+        )),
+        _ => Err(RequestError::Outdated("Look at a new preview.")),
+    }
+}
+
+/// Which of the matching rows a count takes.
+#[derive(Clone, Copy)]
+struct Extent {
+    limit: u64,
+    /// Leaves out the rows with a later [time](Identity::since_us).
+    until_us: i64,
+    listed_max: usize,
+}
+
 struct Walk<'a> {
     history: &'a dyn MessageHistory,
     matcher: Matcher<'a>,
@@ -174,6 +222,8 @@ struct Walk<'a> {
     webhooks: Option<&'a WebhookReplay>,
     webhook_counts: WebhookCounts,
     not_stopped: NotStopped,
+    /// Only a request that confirms a preview has this.
+    binding: Option<Binding>,
 }
 
 impl<'a> Walk<'a> {
@@ -210,6 +260,7 @@ impl<'a> Walk<'a> {
             webhooks: None,
             webhook_counts: WebhookCounts::default(),
             not_stopped: NotStopped::default(),
+            binding: None,
         }
     }
 
@@ -222,18 +273,24 @@ impl<'a> Walk<'a> {
         {
             return Err(RequestError::Invalid(format!("to: no route names the destination {to:?}")));
         }
+        let shown = shown_rows(self.history, self.matcher.routes, self.table, self.request, self.verb).await?;
+        self.binding = shown.map(|shown| Binding::new(shown, Identity::of(self.verb)));
         let mut journal = Journal { what: self.words(), caller, filter: self.given(), done: 0 };
         let mut dry_run = None;
         if !self.states.is_empty() {
             let result = if self.request.dry_run {
-                self.count(progress).await.map(|found| dry_run = Some(found))
+                self.dry_run(progress).await.map(|found| dry_run = Some(found))
             } else {
                 self.act(&mut journal.done, caller, progress).await
             };
             result.map_err(|fault| RequestError::Database { done: journal.done, fault })?;
         }
+        let WebhookCounts { repeats, filtered, refused, .. } = self.webhook_counts;
+        let handled = journal.done + repeats + filtered + refused;
+        let differences = self.binding.as_ref().map(|it| it.differences(handled, self.limit())).unwrap_or_default();
         Ok(Outcome {
             verb: self.verb,
+            differences,
             done: journal.done,
             dry_run,
             left_rejected: self.left_rejected,
@@ -277,10 +334,20 @@ impl<'a> Walk<'a> {
     async fn pass(&mut self, done: &mut u64, caller: &Caller, progress: Progress<'_>) -> Result<(), Fault> {
         let (mut pages, limit) = (self.pages().await?, self.limit());
         let mut requeue = Requeue::new(self.history, self.matcher, self.request.to.as_deref());
-        while let Some(rows) = self.next(&mut pages).await? {
+        // A preview has applied the limit already.
+        let done_max = if self.binding.is_some() { u64::MAX } else { limit };
+        // The copies that were made since a preview may be on any page.
+        let reads_all = self.binding.is_some() && self.verb == Verb::Cancel;
+        if let Some(binding) = &mut self.binding {
+            binding.begin_pass();
+        }
+        while let Some(mut rows) = self.next(&mut pages).await? {
+            if let Some(binding) = &mut self.binding {
+                binding.keep_shown(&mut rows);
+            }
             let mut rest = rows.as_slice();
-            while !rest.is_empty() && *done < limit {
-                let take = usize::try_from(limit - *done).unwrap_or(usize::MAX).min(rest.len());
+            while !rest.is_empty() && *done < done_max {
+                let take = usize::try_from(done_max - *done).unwrap_or(usize::MAX).min(rest.len());
                 let (batch, behind) = rest.split_at(take);
                 rest = behind;
                 let ids: Vec<Uuid> = batch.iter().map(|row| row.id).collect();
@@ -292,7 +359,7 @@ impl<'a> Walk<'a> {
                 }
                 progress(*done);
             }
-            if *done >= limit {
+            if *done >= limit && !reads_all {
                 break;
             }
         }
@@ -315,35 +382,52 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    async fn cancel(&self, rows: &[HistoryRow], mut ids: Vec<Uuid>, caller: &Caller) -> Result<u64, Fault> {
+    async fn cancel(&mut self, rows: &[HistoryRow], mut ids: Vec<Uuid>, caller: &Caller) -> Result<u64, Fault> {
         if let Some(destination) = self.matcher.destination() {
             let rows = rows.iter().map(|row| (row, self.rerouting.routed_to(row))).collect();
             ids = copies_for(self.history, destination, rows).await?;
         }
-        cancel_rows(self.history, self.table, &ids, self.request.delete, caller).await
+        let cancelled = cancel_rows(self.history, self.table, &ids, self.request.delete, caller).await?;
+        Ok(self.binding.as_mut().map_or(cancelled.len() as u64, |binding| binding.count_cancelled(rows, &cancelled)))
     }
 
-    async fn count(&mut self, progress: Progress<'_>) -> Result<DryRun, Fault> {
-        let (mut pages, limit) = (self.pages().await?, self.limit());
+    async fn dry_run(&mut self, progress: Progress<'_>) -> Result<DryRun, Fault> {
+        let extent = Extent { limit: self.limit(), until_us: i64::MAX, listed_max: self.request.listed_max };
+        let began_us = jiff::Timestamp::now().as_microsecond();
+        let (found, summary) = self.count(extent, progress).await?;
+        let age_us = began_us.abs_diff(summary.newest_us);
+        if matches!(found.preview, Preview::Listed(_)) || Duration::from_micros(age_us) > COMMIT_TIME {
+            return Ok(found);
+        }
+        // More rows may be arriving. One that is older than the newest but not yet committed would outdate the summary at once.
+        tokio::time::sleep(COMMIT_TIME).await;
+        *self = Self::new(self.history, self.matcher.routes, self.table, self.request, self.verb);
+        Ok(self.count(Extent { until_us: summary.newest_us, ..extent }, progress).await?.0)
+    }
+
+    async fn count(&mut self, extent: Extent, progress: Progress<'_>) -> Result<(DryRun, Summary), Fault> {
+        let (mut pages, identity) = (self.pages().await?, Identity::of(self.verb));
         let (mut found, mut keys) = (DryRun::default(), Keys::default());
+        let mut recorder = Recorder::new(identity, extent.listed_max);
         'pages: while let Some(rows) = self.next(&mut pages).await? {
             progress(found.matched);
             for row in rows {
-                if found.matched >= limit {
+                if found.matched >= extent.limit {
                     break 'pages;
                 }
-                if self.verb == Verb::Replay && row.is_copied() {
+                if (self.verb == Verb::Replay && row.is_copied()) || identity.since_us(&row) > extent.until_us {
                     continue;
                 }
                 found.matched += 1;
                 keys.add(&row);
+                recorder.add(&row);
                 if found.sample.len() < SAMPLE {
                     found.sample.push(row.id);
                 }
             }
         }
-        found.keys = keys.count();
-        Ok(found)
+        let summary = recorder.summary();
+        Ok((DryRun { keys: keys.count(), preview: recorder.finish(), ..found }, summary))
     }
 
     async fn pages(&self) -> Result<Pages, Fault> {

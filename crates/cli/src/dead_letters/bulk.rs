@@ -6,10 +6,10 @@ use anyhow::ensure;
 use clap::Args;
 use comfy_table::{Table, presets::ASCII_MARKDOWN};
 use futures::TryStreamExt as _;
-use queuebox_admin::replay::{self, Verb};
+use queuebox_admin::replay::{self, Summary, Verb};
 use serde::Serialize;
 
-use super::{Filters, NEEDS_MEMORY, REASON_MAX, States, TableName, count, open, short};
+use super::{Filters, REASON_MAX, States, TableName, count, open, short};
 use crate::{
     caller::caller,
     output::{Output, Progress, print_json},
@@ -28,6 +28,7 @@ pub struct Groups {
 
 /// `queuebox dead-letters export`.
 #[derive(Debug, Args, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Export {
     #[command(flatten)]
     #[serde(flatten)]
@@ -36,6 +37,10 @@ pub struct Export {
     #[command(flatten)]
     #[serde(flatten)]
     states: States,
+
+    /// Succeed although the content of some messages is missing.
+    #[arg(long)]
+    allow_incomplete: bool,
 }
 
 pub(super) async fn groups(Groups { filters, output }: &Groups) -> anyhow::Result<()> {
@@ -77,23 +82,35 @@ pub(super) async fn groups(Groups { filters, output }: &Groups) -> anyhow::Resul
 
 pub(super) async fn export(options: &Export) -> anyhow::Result<()> {
     let request = options.filters.request(Verb::Export, options)?;
+    let has_filter = request.filter.is_given();
     let (relay, history) = open(&options.filters.given).await?;
     let export = replay::Export { history, relay, table: options.filters.table.scope(), request, with_payloads: true };
     let (mut lines, mut written) = (pin!(export.lines(&caller())), 0);
     // Lines that go to the terminal show the progress themselves.
     let progress = (!std::io::stdout().is_terminal()).then(|| Progress::of_rows("Exporting", Output::Text));
-    let mut incomplete = 0;
+    let (mut incomplete, mut exported) = (0, Summary::default());
     while let Some(line) = lines.try_next().await? {
         out!("{}", line.text);
-        if !line.is_whole {
-            eprintln!("Message {} is too large for this process, so its line has only its size.", line.id);
+        if let Some(lack) = line.lack {
+            eprintln!("The export lacks the content of message {}, because {}", line.id, lack.explanation());
             incomplete += 1;
         }
+        exported = line.exported;
         written += 1;
         progress.iter().for_each(|progress| progress.at(written));
     }
     drop(progress);
     eprintln!("{} exported.", count(written, "message"));
-    ensure!(incomplete == 0, "the export lacks content of {}. {NEEDS_MEMORY}", count(incomplete, "message"));
+    ensure!(
+        incomplete == 0 || options.allow_incomplete,
+        "the export lacks content of {}",
+        count(incomplete, "message")
+    );
+    // A discard needs a filter.
+    if incomplete == 0 && exported.count > 0 && has_filter {
+        eprintln!(
+            "To discard these dead letters and no others, give discard the same filters and --confirm {exported}"
+        );
+    }
     Ok(())
 }

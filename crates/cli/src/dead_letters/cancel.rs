@@ -1,10 +1,10 @@
 //! `queuebox cancel`: makes dead letters of waiting messages, directly in the Relay's database.
 
 use clap::Args;
-use queuebox_admin::replay::{NotStopped, Verb, cancel_matching};
+use queuebox_admin::replay::{NotStopped, Request, Verb, cancel_matching};
 use serde::Serialize;
 
-use super::{Filters, TableName, count, open, print_dry_run};
+use super::{Confirmation, Filters, TableName, count, open, print_dry_run};
 use crate::{
     advice,
     caller::caller,
@@ -28,9 +28,9 @@ pub struct Options {
     #[arg(long)]
     delete: bool,
 
-    /// Only show how many messages match, with a sample.
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    #[serde(flatten)]
+    confirmation: Confirmation,
 
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
@@ -51,15 +51,17 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         );
     }
     let (relay, store) = open(&filters.given).await?;
-    let shown = Progress::of_rows(if request.dry_run { "Searching" } else { "Cancelling" }, *output);
-    let (table, progress) = (filters.table.scope(), |rows| shown.at(rows));
-    let outcome = cancel_matching(store.as_ref(), &relay.routes, table, &request, &caller(), &progress).await?;
-    drop(shown);
+    let act = async |request: &Request| -> anyhow::Result<_> {
+        let shown = Progress::of_rows(if request.dry_run { "Searching" } else { "Cancelling" }, *output);
+        let (table, progress) = (filters.table.scope(), |rows| shown.at(rows));
+        Ok(cancel_matching(store.as_ref(), &relay.routes, table, request, &caller(), &progress).await?)
+    };
+    let word = if request.delete { "deleted" } else { "cancelled" };
+    let outcome = options.confirmation.carry_out(request.clone(), *output, word, act).await?;
     match (&outcome.dry_run, outcome.done) {
         _ if *output == Output::Json => print_json(&outcome.to_json())?,
-        (Some(found), _) if found.matched > 0 => {
-            print_dry_run(found, if request.delete { "deleted" } else { "cancelled" })
-        }
+        (Some(found), _) if found.matched > 0 => print_dry_run(found, word),
+        (_, 0) if outcome.differences.not_shown > 0 => outln!("Nothing was changed."),
         (_, 0) => outln!("No waiting message matches. Nothing was changed."),
         (_, done) if request.delete => outln!("{} cancelled and deleted.", count(done, "message")),
         (_, done) => {
@@ -73,7 +75,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         if outcome.dry_run.is_none() && outcome.done > 0 && filters.table != TableName::Inbox {
             outln!("Unless their destination was paused, a worker may have sent some of them meanwhile.");
         }
-        for warning in outcome.not_stopped.warnings() {
+        for warning in outcome.differences.sentences().into_iter().chain(outcome.not_stopped.warnings()) {
             outln!("{warning}");
         }
         if filters.table != TableName::Inbox && relay.destinations.iter().any(|it| it.endpoints().is_some()) {

@@ -68,9 +68,9 @@ async fn an_action_changes_only_the_ticked_rows_that_allow_it() {
     let own = cookie(&headers, "queuebox-form");
     let post = async |body: &str| send(&world, form("/console/ticked").header("cookie", &own), body).await.0;
     assert_eq!(post(&ticked).await, StatusCode::FORBIDDEN);
-    for fields in ["verb=replay", &ticked] {
-        assert_eq!(post(&format!("token={}&{fields}", own.split_once('=').unwrap().1)).await, StatusCode::SEE_OTHER);
-    }
+    let token = own.split_once('=').unwrap().1;
+    assert_eq!(post(&format!("token={token}&verb=replay")).await, StatusCode::SEE_OTHER);
+    assert!(submit(&world, "/console/ticked", &confirmation(&page)).await.2.contains("2 messages discarded"));
     assert_eq!(world.memory.states(), [State::Dead, State::Sent]);
 }
 
