@@ -1,5 +1,6 @@
 //! Opens databases.
 
+mod address;
 #[cfg_attr(not(feature = "database-servers"), path = "store/without_servers.rs")]
 pub(crate) mod servers;
 
@@ -13,6 +14,8 @@ use queuebox_sql::{
 };
 use queuebox_sqlite::SqliteConfig;
 
+pub use self::address::Address;
+
 /// A database, and how its worker is woken.
 #[derive(Clone)]
 pub struct Opened {
@@ -24,6 +27,8 @@ pub struct Opened {
     pub capture: Arc<dyn Fn() -> Option<Result<(), String>> + Send + Sync>,
     /// What is odd about the database URL or the environment. It has been logged.
     pub warnings: Vec<String>,
+    /// The [addresses](servers::database_addresses) at the time when it was opened.
+    pub addresses: Vec<Address>,
 }
 
 /// Opens the Relay's database. A server is reached only if its URL may lead to two places; SQLite's file is made if need be.
@@ -33,7 +38,8 @@ pub struct Opened {
 pub async fn open_store(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Result<Opened, Fault> {
     if let checked::DatabaseServer::Sqlite { path, busy_timeout, .. } = &relay.database.server {
         let store = Arc::new(queuebox_sqlite::open(sqlite(relay, path.into(), *busy_timeout)?).await?);
-        return Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings: Vec::new() });
+        let (warnings, addresses) = (Vec::new(), Vec::new());
+        return Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings, addresses });
     }
     let opened = servers::open(relay, secrets).await?;
     for warning in &opened.warnings {

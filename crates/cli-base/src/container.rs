@@ -37,15 +37,26 @@ fn hint(error: &str, user: impl FnOnce() -> Option<u32>) -> Option<String> {
     })
 }
 
-/// Returns a warning and its fix if the Relay's SQLite file does not outlast the container or the machine.
-pub fn vanishing_database(relay: &Relay) -> Option<(String, String)> {
-    let DatabaseServer::Sqlite { path, .. } = &relay.database.server else { return None };
+/// A SQLite file that does not outlast the container or the machine.
+pub struct VanishingDatabase {
+    pub detail: String,
+    pub fix: String,
+    /// The manifest names the file, so the user has chosen that place. Otherwise no worker starts.
+    pub is_chosen: bool,
+}
+
+/// Finds out whether the Relay's database is such a file.
+pub fn vanishing_database(relay: &Relay) -> Option<VanishingDatabase> {
+    let DatabaseServer::Sqlite { path, is_default, .. } = &relay.database.server else { return None };
     let file = resolved(Path::new(path))?;
     let mounts = std::fs::read_to_string("/proc/self/mounts").ok()?;
-    let warning =
-        format!("{} {}, with all messages that wait in it", file.display(), fate(&file, &mounts, *IS_INSIDE)?);
-    let directory = file.parent()?.display();
-    Some((warning, format!("mount a volume at {directory}, or name another database in Relay.spec.database")))
+    let detail = format!("{} {}, with all messages that wait in it", file.display(), fate(&file, &mounts, *IS_INSIDE)?);
+    let mut fix =
+        format!("mount a volume at {}, or name another database in Relay.spec.database", file.parent()?.display());
+    if *is_default {
+        fix += &format!("; if these messages may be lost, set database: {{sqlite: {{path: {path}}}}}");
+    }
+    Some(VanishingDatabase { detail, fix, is_chosen: !is_default })
 }
 
 /// Follows links, also for a file that does not exist yet.

@@ -1,5 +1,6 @@
 //! `queuebox run`: one Relay in one process, from checking its manifests to a clean stop (contract 12.4).
 
+mod address;
 mod allocators;
 mod database;
 mod kept_secrets;
@@ -34,9 +35,10 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::database::{check_endpoints, forwards, lacking_column, token_login_fix};
 use self::{
+    address::{AddressChanged, AddressWatch},
     kept_secrets::KeptSecrets,
     ports::Ports,
-    rollout::{checks::Checks, others::OtherWorkers, tables::TableCheck},
+    rollout::{checks::Checks, following, others::OtherWorkers, tables::TableCheck},
 };
 use crate::{
     management,
@@ -48,11 +50,20 @@ use crate::{
 
 const STOPPED_EARLY: &str = "stopped before QueueBox was ready";
 
-/// Runs until SIGTERM or Ctrl-C.
+/// Runs until SIGTERM or Ctrl-C, or until the address of the database changes.
 ///
 /// # Errors
-/// Invalid manifests, an unreachable database, or a port that is in use.
+/// Invalid manifests, an unreachable database, or a port that is in use. Also a new address, so that a service manager
+/// starts the worker again.
 pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
+    match serve(options).await {
+        // The kubelet restarts a container after any exit, and the operator would report a failure as a crash.
+        Err(error) if options.cluster && error.is::<AddressChanged>() => Ok(()),
+        outcome => outcome,
+    }
+}
+
+async fn serve(options: &RunOptions) -> anyhow::Result<()> {
     let mut hangups = signal(SignalKind::hangup())?;
     let mut loaded = load(options)?;
     if let Err(error) = allocators::restart_if_needed(&loaded.relay, &options.given) {
@@ -60,7 +71,7 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
     }
     fit_into_memory(&mut loaded);
     let has_address = options.address.is_some() || loaded.relay.http.address.is_some();
-    database::log_local_file(&loaded.relay);
+    database::check_local_file(&loaded.relay)?;
     let (relay, secrets) = (loaded.relay.clone(), loaded.secrets.clone());
     let mut signals = Signals::new()?;
     let (mut server, ports) = Box::pin(start(loaded, options, &mut signals)).await?;
@@ -80,7 +91,7 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
         ports.management,
         database::name(&relay, &secrets)
     );
-    loop {
+    let change = loop {
         let prepared = async {
             hangups.recv().await;
             tracing::info!("reloading the manifests");
@@ -88,7 +99,8 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
         };
         let prepared = tokio::select! {
             biased;
-            () = signals.next() => break,
+            () = signals.next() => break None,
+            change = server.address.changed() => break Some(change),
             prepared = prepared => prepared,
         };
         match prepared {
@@ -104,6 +116,9 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
                 );
             }
         }
+    };
+    if change.is_some() && options.cluster {
+        following::begin();
     }
     tracing::info!("stopping: finishing deliveries; a second signal stops at once");
     let _management = ports.release_data();
@@ -111,7 +126,7 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
         () = server.stop() => tracing::info!("stopped"),
         () = signals.next() => tracing::warn!("stopped at once; unfinished messages are delivered again when the lease ends"),
     }
-    Ok(())
+    change.map_or(Ok(()), |change| Err(change.into()))
 }
 
 fn load(options: &RunOptions) -> anyhow::Result<Loaded> {
@@ -144,7 +159,8 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
     let parts = Parts::build(&loaded, &ports)?;
     let shared_port = ports.share_while_starting()?;
     let others = other_workers(options, relay).map(|address| OtherWorkers::new(&address, relay)).transpose()?;
-    let mut tables = others.as_ref().map(|others| {
+    let follows_secret = options.cluster && following::has_begun();
+    let mut tables = others.as_ref().filter(|_| !follows_secret).map(|others| {
         let (own, moved_from) = (&parts.worker.relay, relay.database.moved_from.clone());
         TableCheck::new(others, own.relay_uid.clone(), rollout::verdicts(own), moved_from, options.other_tables)
     });
@@ -164,6 +180,9 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
         Some(others) => Some(rollout::prove(&prepared, &others, left_workers, &ports.startup, signals).await?),
         None => None,
     };
+    if follows_secret {
+        following::end();
+    }
     let waiting = match shared_port {
         Some(port) => port.finish().await,
         None => Vec::new(),
@@ -240,6 +259,7 @@ impl Prepared {
 struct Server {
     working: Working,
     serving: Serving,
+    address: AddressWatch,
 }
 
 /// The worker and the broker sources.
@@ -273,6 +293,7 @@ impl Server {
         waiting: Vec<TcpStream>,
     ) -> anyhow::Result<Self> {
         let worker = started.unwrap_or_else(|| prepared.start_worker(false, Vec::new()));
+        let address = AddressWatch::new(&prepared);
         let Prepared { loaded, parts, database } = prepared;
         let checks = if loaded.waits_for_secrets {
             parts.checks.clone().router().merge(rollout::moving::router(&loaded, worker.watch()))
@@ -338,6 +359,7 @@ impl Server {
         Ok(Self {
             working: Working { worker, migration, pollers: tasks, stop_polling, drain_timeout },
             serving: Serving { port, task, stop, ready, has_console, store, traces, drain_timeout },
+            address,
         })
     }
 

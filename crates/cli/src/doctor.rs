@@ -57,8 +57,10 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let (mut findings, destinations, sources) =
         tokio::join!(database(&loaded), destinations(&loaded), sources(&loaded));
     drop(shown);
-    let vanishing = container::vanishing_database(&loaded.relay);
-    findings.extend(vanishing.map(|(warning, fix)| finding("volume", Level::Warning, &warning, Some(&fix))));
+    if let Some(file) = container::vanishing_database(&loaded.relay) {
+        let level = if file.is_chosen { Level::Warning } else { Level::Error };
+        findings.push(finding("volume", level, &file.detail, Some(&file.fix)));
+    }
     findings.extend(secrets::examine(&loaded));
     findings.extend(destinations.into_iter().chain(sources));
     for finding in findings.iter_mut().filter(|finding| finding.level == Level::Error) {

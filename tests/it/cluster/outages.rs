@@ -89,6 +89,37 @@ async fn a_password_that_changes_under_running_workers_is_named() {
 }
 
 #[tokio::test]
+async fn all_workers_follow_their_secret_to_another_database() {
+    let mut team = Team::new("a new address").await;
+    let login = json!({
+        "secretRef": {"name": "shop-app"}, "host": null, "port": null, "database": null, "username": null, "passwordFrom": null,
+    });
+    let mut secret = team.app_secret();
+    team.apply(std::slice::from_ref(&secret)).await;
+    team.start(json!({"replicas": 2, "database": {"postgres": login}})).await;
+
+    let database = team.postgres.fresh_database_name().await;
+    let owner = format!("ALTER DATABASE {database} OWNER TO {ROLE}; GRANT ALL ON SCHEMA public TO {ROLE}");
+    team.postgres.psql(&database, &owner).await;
+    secret["stringData"]["dbname"] = json!(database);
+    team.apply(&[secret]).await;
+    testkit::eventually("each worker has restarted once, and is ready", PATIENCE, || async {
+        let has_moved = |pod: &Value| {
+            let container = &pod["status"]["containerStatuses"][0];
+            container["restartCount"] == 1 && container["ready"] == true
+        };
+        (team.pods().await.iter().filter(|pod| has_moved(pod)).count() == 2).then_some(())
+    })
+    .await;
+    team.ready().await;
+    team.db = crate::support::Db::postgres(team.postgres.url_of(&database)).await;
+    let prober = team.probe().await;
+    prober.delivered(20).await;
+    told(&team, "Delivering").await;
+    team.finish(prober, 0).await;
+}
+
+#[tokio::test]
 async fn a_worker_behind_a_sidecar_reports_its_dead_letters() {
     let team = Team::new("a sidecar in first place").await;
     team.start(json!({"replicas": 1})).await;

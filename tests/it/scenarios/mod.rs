@@ -113,6 +113,8 @@ mod locks;
 #[cfg(feature = "all")]
 mod message_forms;
 #[cfg(feature = "all")]
+mod new_address;
+#[cfg(feature = "all")]
 mod new_workers;
 #[cfg(feature = "all")]
 mod operation;

@@ -178,16 +178,28 @@ crate::support::on_mysql!(short_outage_makes_no_dead_letters);
 on_servers!(renames_exclude_migrations, start_waits_for_the_database, start_gives_up_with_the_field);
 
 #[tokio::test]
-async fn the_start_and_doctor_name_a_file_that_will_vanish_on_sqlite() {
+async fn a_file_that_will_vanish_is_used_only_if_the_manifest_names_it_on_sqlite() {
     let in_memory = tempfile::tempdir_in("/dev/shm").unwrap();
     let file = in_memory.path().join("queuebox.db");
     let world =
         World::with(crate::support::Db::sqlite(&file).await, in_memory).await.relay(json!({ "database": null }));
+    let detail = format!("{} is kept only in memory", file.display());
+    let refusal = refused(&world).await;
+    assert!(refusal.contains(&format!("the Relay names no database, and {detail}")), "{refusal}");
+    let (is_ok, doctor, _) = world.command(&["doctor"]).await;
+    assert!(!is_ok && doctor.contains(&format!("volume: {detail}")), "{doctor}");
+
+    let advice = refusal.split_once("may be lost, set ").unwrap().1.lines().next().unwrap();
+    let world = world.relay(serde_saphyr::from_str(advice).unwrap());
     let worker = world.start().await;
-    let warning = format!("{} is kept only in memory", file.display());
-    for line in ["the Relay names no database", &warning, &format!("; database sqlite {};", file.display())] {
+    for line in [&detail, &format!("; database sqlite {};", file.display())] {
         worker.process.wait_output(line, PATIENCE).await;
     }
-    assert!(world.printed(&["doctor"]).await.contains(&format!("warning  volume: {warning}")));
+    assert!(world.printed(&["doctor"]).await.contains(&format!("warning  volume: {detail}")));
+
+    let world = world.relay(json!({ "database": null }));
+    world.write_manifests(worker.http, worker.management);
+    worker.process.signal(testkit::Signal::Hup);
+    worker.process.wait_output("keeping the old manifests: the Relay names no database", PATIENCE).await;
     world.finish().await;
 }

@@ -12,12 +12,14 @@ use queuebox_sql::{
 };
 use queuebox_sqlserver::{SqlServerConfig, SqlServerStore};
 
-use super::{Opened, forwarded_attempts, table_names};
+use super::{Address, Opened, forwarded_attempts, table_names};
 use crate::{
     connectors::{access_token, aws, without_gcp},
     earlier_place, libpq_variables,
     secret::{optional, secret},
 };
+
+const DATABASE: &str = "Relay.spec.database";
 
 /// Moves `$config` to its earlier place if the tables are there, and says whether it did. A macro, since each store has its own
 /// type of configuration.
@@ -66,11 +68,41 @@ pub fn database_address(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver
     Some(format!("{host}:{port}/{database}"))
 }
 
+/// All addresses that a worker would connect to if it started now. Connects to nothing.
+///
+/// # Errors
+/// A Secret or file cannot be read, or has an invalid value.
+pub fn database_addresses(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Result<Vec<Address>, Fault> {
+    Ok(match &relay.database.server {
+        checked::DatabaseServer::Postgres(server) => postgres_addresses(&postgres(relay, server, secrets)?),
+        checked::DatabaseServer::Mysql(server) => mysql_addresses(&mysql(relay, server, secrets)?),
+        checked::DatabaseServer::SqlServer(server) => sqlserver_addresses(&sqlserver(relay, server, secrets)?),
+        _ => Vec::new(),
+    })
+}
+
+fn postgres_addresses(config: &PostgresConfig) -> Vec<Address> {
+    let mut addresses = vec![Address::new(DATABASE, &config.target, config.schema.as_deref())];
+    if let WakeUp::Auto(Some(direct)) = &config.wake_up {
+        addresses.push(Address::new("Relay.spec.wakeUp.connection", direct, None));
+    }
+    addresses
+}
+
+fn mysql_addresses(config: &MysqlConfig) -> Vec<Address> {
+    vec![Address::new(DATABASE, &config.target, None)]
+}
+
+fn sqlserver_addresses(config: &SqlServerConfig) -> Vec<Address> {
+    vec![Address::new(DATABASE, &config.target, config.schema.as_deref())]
+}
+
 pub(super) async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Result<Opened, Fault> {
     let mut warnings = Vec::new();
     match &relay.database.server {
         checked::DatabaseServer::Postgres(server) => {
             let mut config = postgres(relay, server, secrets)?;
+            let addresses = postgres_addresses(&config);
             set_token(&mut config.target, server, secrets).await?;
             if let (WakeUp::Auto(Some(target)), Some(direct)) = (&mut config.wake_up, &relay.wake_up.connection) {
                 set_token(target, direct, secrets).await?;
@@ -89,10 +121,11 @@ pub(super) async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolve
                 WakeState::Listening => Some(Ok(())),
                 WakeState::Down(why) => Some(Err(why)),
             });
-            Ok(Opened { outbox: store.clone(), store, capture, warnings })
+            Ok(Opened { outbox: store.clone(), store, capture, warnings, addresses })
         }
         checked::DatabaseServer::Mysql(server) => {
             let mut config = mysql(relay, server, secrets)?;
+            let addresses = mysql_addresses(&config);
             set_token(&mut config.target, server, secrets).await?;
             move_to_tables!(config, None, &mut warnings);
             if config.names_a_schema {
@@ -100,15 +133,16 @@ pub(super) async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolve
                 warnings.push(format!("the database URL names a schema, but MySQL has only databases: using {database}. Remove the parameter"));
             }
             let store = Arc::new(MysqlStore::open(config)?);
-            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
+            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings, addresses })
         }
         checked::DatabaseServer::SqlServer(server) => {
             let mut config = sqlserver(relay, server, secrets)?;
+            let addresses = sqlserver_addresses(&config);
             config.has_access_token = server.token_source.is_some();
             set_token(&mut config.target, server, secrets).await?;
             move_to_tables!(config, config.schema.as_deref(), &mut warnings);
             let store = Arc::new(SqlServerStore::open(config)?);
-            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings })
+            Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings, addresses })
         }
         other => Err(Fault::misconfigured("database_kind", format!("this release does not support {}", other.kind()))),
     }
@@ -267,7 +301,7 @@ fn set_tls(tls: &mut Tls, server: &checked::Server, secrets: &Arc<dyn SecretReso
     Ok(())
 }
 
-/// Read once: a database that moves needs a restart.
+/// A store reads these once. A worker stops when they [change](database_addresses).
 fn read<T: Clone + FromStr>(setting: &checked::Setting<T>, secrets: &Arc<dyn SecretResolver>) -> Result<T, Fault> {
     let reference = match setting {
         checked::Setting::Value(value) => return Ok(value.clone()),
@@ -294,6 +328,74 @@ mod tests {
             let checked::DatabaseServer::Postgres(server) = &relay.database.server else { unreachable!() };
             assert_eq!(postgres(&relay, server, &secrets).unwrap().pooler, pooler);
         }
+    }
+
+    /// The addresses of a Relay whose Secret `s` has these keys.
+    fn addresses(spec: &str, keys: &[(&str, &str)]) -> Result<Vec<Address>, Fault> {
+        let mut secrets = queuebox_api::Secrets::default();
+        for (key, value) in keys {
+            secrets.secrets.insert(("s".into(), (*key).into()), queuebox_api::Secret::new(*value));
+        }
+        database_addresses(&relay(spec), &(Arc::new(secrets) as Arc<dyn SecretResolver>))
+    }
+
+    #[test]
+    fn the_address_in_a_url_is_its_servers_its_database_and_its_schema() {
+        for (kind, url, same, others) in [
+            (
+                "postgres",
+                "postgres://u:p@a,b/d",
+                "postgresql://v:q@B:5432,a:5432/d?sslmode=require",
+                &[
+                    "postgres://u:p@a,c/d",
+                    "postgres://u:p@a,b:1/d",
+                    "postgres://u:p@a,b/e",
+                    "postgres://u:p@a,b/d?schema=s",
+                ][..],
+            ),
+            (
+                "mysql",
+                "mysql://u:p@a/d",
+                "jdbc:mysql://a:3306/d?user=v&password=q",
+                &["mysql://u:p@b/d", "mysql://u:p@a:1/d", "mysql://u:p@a/e"],
+            ),
+            (
+                "sqlserver",
+                "Server=a;Database=d;User Id=u;Password=p",
+                "sqlserver://v:q@a:1433?database=d",
+                &["Server=b;Database=d;User Id=u", "Server=a,1;Database=d;User Id=u", "Server=a;Database=e;User Id=u"],
+            ),
+        ] {
+            let spec = format!("{{database: {{{kind}: {{urlFrom: {{secretKeyRef: {{name: s, key: url}}}}}}}}}}");
+            let of = |url| addresses(&spec, &[("url", url)]);
+            assert_eq!(of(url).unwrap(), of(same).unwrap());
+            for other in others {
+                assert_ne!(of(url).unwrap(), of(other).unwrap());
+            }
+            assert!(of("").is_err() && addresses(&spec, &[]).is_err(), "{kind}");
+        }
+    }
+
+    #[test]
+    fn the_address_in_the_keys_of_a_secret_is_all_but_the_login() {
+        let keys = [("host", "a"), ("port", "1"), ("dbname", "d"), ("username", "u"), ("password", "p")];
+        for kind in ["postgres", "mysql", "sqlserver"] {
+            let spec = format!("{{database: {{{kind}: {{secretRef: {{name: s}}}}}}}}");
+            let with = |key, value| addresses(&spec, &[&keys[..], &[(key, value)]].concat());
+            for (key, _) in keys {
+                let is_login = matches!(key, "username" | "password");
+                assert_eq!(with(key, "2").unwrap() == addresses(&spec, &keys).unwrap(), is_login, "{kind} {key}");
+                assert_eq!(with(key, "").is_ok_and(|it| it[0].is_complete()), is_login, "{kind} {key}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_connection_for_wake_ups_has_an_address_of_its_own() {
+        let spec =
+            "{database: {postgres: {host: pooler, database: d, username: u}}, wakeUp: {connection: {host: direct}}}";
+        let found = addresses(spec, &[]).unwrap();
+        assert_eq!(Vec::from_iter(found.iter().map(Address::to_string)), ["pooler:5432/d", "direct:5432/d"]);
     }
 
     #[test]

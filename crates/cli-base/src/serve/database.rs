@@ -118,15 +118,21 @@ pub(super) fn name(relay: &Relay, secrets: &Arc<dyn SecretResolver>) -> String {
 }
 
 /// Tells users of a SQLite file that they may not expect, or may lose.
-pub(super) fn log_local_file(relay: &Relay) {
+///
+/// # Errors
+/// The file will vanish, and the manifest does not name it.
+pub(super) fn check_local_file(relay: &Relay) -> anyhow::Result<()> {
+    match container::vanishing_database(relay) {
+        Some(file) if file.is_chosen => tracing::warn!("{}; {}", file.detail, file.fix),
+        Some(file) => bail!("the Relay names no database, and {}; {}", file.detail, file.fix),
+        None => {}
+    }
     if let DatabaseServer::Sqlite { path, is_default: true, .. } = &relay.database.server {
         tracing::info!(
             "the Relay names no database, so it uses the local SQLite file {path}; set Relay.spec.database for yours"
         );
     }
-    if let Some((warning, fix)) = container::vanishing_database(relay) {
-        tracing::warn!("{warning}; {fix}");
-    }
+    Ok(())
 }
 
 /// One attempt of [`open`].

@@ -28,6 +28,7 @@ pub(super) async fn prepare(options: &RunOptions, ports: &Ports) -> anyhow::Resu
     if !ports.suit(&loaded.relay) {
         bail!("a change of the ports or addresses in Relay.spec.http requires a restart");
     }
+    database::check_local_file(&loaded.relay)?;
     secrets::check(&loaded.relay, &loaded.references, &loaded.secrets, false)?;
     let parts = Parts::build(&loaded, ports)?;
     let database = database::try_open(&loaded.relay, &loaded.secrets, &ports.startup, None).await?;
@@ -36,7 +37,7 @@ pub(super) async fn prepare(options: &RunOptions, ports: &Ports) -> anyhow::Resu
 
 /// Replaces `old`, and returns when nothing of it runs any more.
 pub(super) async fn replace(old: Server, new: Prepared, ports: &Ports) -> anyhow::Result<Server> {
-    let Server { working, serving } = old;
+    let Server { working, serving, .. } = old;
     working.stop().await;
     let server = Server::launch(new, None, ports, Vec::new())?;
     serving.port.hand_over();

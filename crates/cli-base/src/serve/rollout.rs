@@ -4,12 +4,13 @@
 //! only where the database cannot tell: if they use other [`tables`], or keep no record there ([`unrecorded`]).
 
 pub(super) mod checks;
+pub(super) mod following;
 pub(super) mod moving;
 pub(super) mod others;
 pub(super) mod tables;
 mod unrecorded;
 
-use anyhow::bail;
+use anyhow::anyhow;
 use queuebox_admin::StartupRouter;
 use queuebox_engine::{
     config::RelayConfig,
@@ -18,7 +19,7 @@ use queuebox_engine::{
 };
 
 use self::others::OtherWorkers;
-use super::{Prepared, STOPPED_EARLY};
+use super::{Prepared, STOPPED_EARLY, address::AddressWatch};
 use crate::signals::Signals;
 
 const COMPARING: &str = "it compares itself with the running workers";
@@ -32,9 +33,16 @@ pub(super) async fn prove(
     startup: &StartupRouter,
     signals: &mut Signals,
 ) -> anyhow::Result<Worker> {
+    let address = AddressWatch::new(prepared);
+    let mut stop = std::pin::pin!(async {
+        tokio::select! {
+            () = signals.next() => anyhow!(STOPPED_EARLY),
+            change = address.changed() => anyhow::Error::new(change),
+        }
+    });
     tokio::select! {
         () = unrecorded::compare(prepared, others, left_workers.is_some(), startup) => {}
-        () = signals.next() => bail!(STOPPED_EARLY),
+        why = &mut stop => return Err(why),
     }
     let worker = prepared.start_worker(true, left_workers.unwrap_or_default());
     let admitted = worker.admitted(|lease| match (&lease.health.admission, &lease.failing) {
@@ -44,9 +52,9 @@ pub(super) async fn prove(
     });
     tokio::select! {
         () = admitted => {}
-        () = signals.next() => {
+        why = &mut stop => {
             worker.stop(prepared.loaded.relay.drain_timeout).await;
-            bail!(STOPPED_EARLY);
+            return Err(why);
         }
     }
     Ok(worker)

@@ -107,6 +107,7 @@ impl Target {
     }
 
     /// User name and password from a URL that may change: read again whenever a connection may be opened. `parse` reads the URL.
+    /// The address stays, and a worker stops when the URL has another one.
     pub fn follow(
         &mut self,
         url: &Secret,
