@@ -404,8 +404,10 @@ pub struct Retention {
 /// Retention of one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TableRetention {
-    /// What is kept.
-    pub keep: Keep,
+    /// What is kept of the `sent` or `processed` rows; `None` = all of them.
+    pub finished: Option<Keep>,
+    /// What is kept of the dead letters; `None` = all of them.
+    pub dead: Option<Keep>,
     /// Time between two runs.
     pub cleanup_interval: Duration,
     /// Rows per statement.
@@ -416,13 +418,8 @@ pub struct TableRetention {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keep {
     /// Younger rows.
-    Age {
-        /// `sent`, `processed`; `None` = all of them.
-        finished: Option<Duration>,
-        /// `dead`; `None` = all of them.
-        dead: Option<Duration>,
-    },
-    /// This number of the newest rows of each finished state.
+    Age(Duration),
+    /// This number of the newest rows.
     Count(u64),
 }
 

@@ -41,7 +41,10 @@ pub use self::{
     connectors::{examine_endpoint, inbound_auth},
     libpq_variables::restart_without_hostaddr,
     source::{BrokerSource, HttpSourceParts, Sources},
-    store::{Opened, open_store, open_store_to_read, servers::database_address},
+    store::{
+        Address, Opened, open_store, open_store_to_read,
+        servers::{database_address, database_addresses},
+    },
 };
 #[cfg(feature = "database-servers")]
 pub use self::{
@@ -197,14 +200,14 @@ const AGE_MAX: Duration = Duration::from_secs(1_000 * 365 * 86_400);
 
 fn table_retention(table: &checked::TableRetention, name: &str) -> TableRetention {
     let older = |age: Duration| PruneRule::OlderThan(u64::try_from(age.min(AGE_MAX).as_millis()).unwrap_or(u64::MAX));
-    let (rule, dead_rule) = match table.keep {
-        checked::Keep::Age { finished, dead } => (finished.map(older), dead.map(older)),
-        checked::Keep::Count(count) => (Some(PruneRule::Beyond(count)), Some(PruneRule::Beyond(count))),
+    let rule = |keep| match keep {
+        checked::Keep::Age(age) => older(age),
+        checked::Keep::Count(count) => PruneRule::Beyond(count),
     };
     TableRetention {
         table_name: name.to_owned(),
-        rule,
-        dead_rule,
+        rule: table.finished.map(rule),
+        dead_rule: table.dead.map(rule),
         cleanup_interval: table.cleanup_interval,
         batch_size: table.batch_size,
     }
@@ -232,10 +235,10 @@ mod tests {
 
     #[test]
     fn an_age_that_is_not_given_prunes_nothing() {
-        let keep = |finished, dead| {
-            let keep = checked::Keep::Age { finished, dead };
+        let keep = |finished: Option<Duration>, dead: Option<Duration>| {
+            let (finished, dead) = (finished.map(checked::Keep::Age), dead.map(checked::Keep::Age));
             let kept = table_retention(
-                &checked::TableRetention { keep, cleanup_interval: Duration::ZERO, batch_size: 1 },
+                &checked::TableRetention { finished, dead, cleanup_interval: Duration::ZERO, batch_size: 1 },
                 "outbox",
             );
             (kept.rule, kept.dead_rule)

@@ -3,6 +3,7 @@
 //! Invariants:
 //! - Only the owner of the first lane of the outbox cleans up. All workers show the outcome.
 //! - A restart begins no pass that is not due.
+//! - No row ages from a time before the takeover of its table.
 //! - Between two steps, the database gets as much rest as the last one took.
 
 mod last_pass;
@@ -42,7 +43,7 @@ pub struct TableRetention {
     pub table_name: String,
     /// What goes of the finished rows that are not dead; `None` = nothing.
     pub rule: Option<PruneRule>,
-    /// What goes of the dead ones: `deadMaxAge`, else the same; `None` = nothing.
+    /// What goes of the dead ones; `None` = nothing.
     pub dead_rule: Option<PruneRule>,
     /// Time between two clean-ups.
     pub cleanup_interval: Duration,
@@ -108,8 +109,8 @@ pub struct Retention {
     pub failure: watch::Sender<Option<CleanupProblem>>,
 }
 
-/// The cleanup of each state that has a rule.
-type Cleanups<'a> = Vec<(State, Box<dyn Cleanup + 'a>)>;
+/// The rule and the cleanup of each state that has a rule.
+type Cleanups<'a> = Vec<(PruneRule, Box<dyn Cleanup + 'a>)>;
 
 /// Why a pass ended early.
 enum Interrupted {
@@ -139,9 +140,9 @@ impl Retention {
         let finished = if self.table == Scope::Outbox { State::Sent } else { State::Processed };
         let cleanup = |(state, rule): (State, Option<PruneRule>)| {
             let holds_key = self.holding.clone().filter(|_| state == State::Dead).map(holds_key);
-            let target =
-                CleanupTarget { table: self.table, state, rule: rule?, batch_size: self.keep.batch_size, holds_key };
-            Some((state, self.history.cleanup(target)))
+            let rule = rule?;
+            let target = CleanupTarget { table: self.table, state, rule, batch_size: self.keep.batch_size, holds_key };
+            Some((rule, self.history.cleanup(target)))
         };
         [(finished, self.keep.rule), (State::Dead, self.keep.dead_rule)].into_iter().filter_map(cleanup).collect()
     }
@@ -160,8 +161,9 @@ impl Retention {
             let has_ended = matches!(timeout(WATCH_EVERY, lease.wait_for(|it| it.owns_first_lane)).await, Ok(Err(_)));
             return Ok(if has_ended { WATCH_EVERY } else { Duration::ZERO });
         }
+        let since_takeover = self.time_since_takeover().await?;
         let began = Instant::now();
-        let took = match self.pass(cleanups).await {
+        let took = match self.pass(cleanups, since_takeover).await {
             Ok(problem) => {
                 last = LastPass { ended_at_us: (self.clock)().await?, rules: rules_of(&self.keep), problem };
                 Some(began.elapsed())
@@ -180,24 +182,38 @@ impl Retention {
         Ok(self.keep.cleanup_interval)
     }
 
+    /// `None` if no takeover of the table is recorded.
+    async fn time_since_takeover(&self) -> Result<Option<Duration>, Fault> {
+        let record = self.records.record(Record::Takeover { table: &self.keep.table_name }).await?;
+        let Some(at_us) = record.and_then(|content| content.parse::<i64>().ok()) else { return Ok(None) };
+        let elapsed_us = (self.clock)().await?.saturating_sub(at_us);
+        Ok(Some(Duration::from_micros(elapsed_us.try_into().unwrap_or(0))))
+    }
+
     fn show(&self, last: &LastPass, took: Option<Duration>) {
         self.failure.send_replace(last.problem.clone());
         self.observer.observe(&InboxEvent::Cleaned { table: self.table, took, ended_at_us: last.ended_at_us });
     }
 
     /// Returns what it had to skip.
-    async fn pass(&self, cleanups: &mut Cleanups<'_>) -> Result<Option<CleanupProblem>, Interrupted> {
+    async fn pass(
+        &self,
+        cleanups: &mut Cleanups<'_>,
+        since_takeover: Option<Duration>,
+    ) -> Result<Option<CleanupProblem>, Interrupted> {
         let table = self.table.as_str();
         let mut skipped = 0;
         let mut named = Vec::new();
-        for (state, cleanup) in cleanups {
+        for (rule, cleanup) in cleanups {
+            if let PruneRule::OlderThan(age_ms) = *rule
+                && since_takeover.is_some_and(|elapsed| elapsed < Duration::from_millis(age_ms))
+            {
+                continue;
+            }
             cleanup.abandon_pass();
             loop {
                 let step = self.step(cleanup.as_mut()).await?;
                 self.observer.observe(&InboxEvent::Deleted { table: self.table, rows: step.deleted });
-                if *state == State::Dead && step.deleted > 0 {
-                    tracing::info!("retention.{table} deleted {} dead letter(s)", step.deleted);
-                }
                 skipped += step.skipped.len();
                 let first = step.skipped.iter().take(NAMED - named.len());
                 named.extend(first.map(|row| format!("{} ({})", row.id, redact(&row.reason))));

@@ -99,7 +99,10 @@ async fn a_table_runs_in_order_and_is_given_back_as_documented(kind: Kind) {
     }
     assert_eq!(world.printed(&["takeover", "--sent", "none"]).await, "");
     let (_, _, refusal) = world.command(&["takeover", "--sent", PUBLISHED]).await;
+    db.execute(&format!("UPDATE events SET updated_at = {} WHERE payload = '25'", db.in_seconds(-30 * 86_400))).await;
     db.execute(refusal.split_once("run:\n").unwrap().1).await;
+    let aged = format!("SELECT count(*) FROM events WHERE payload = '25' AND updated_at < {}", db.in_seconds(-86_400));
+    assert_eq!(db.count(&aged).await, 0, "the row ages from the second takeover");
     assert_eq!(world.printed(&["takeover", "--sent", PUBLISHED]).await, "");
     assert_eq!(world.printed(&["takeover", "--sent", PUBLISHED, "--key", "all"]).await, "");
     world.start().await;
@@ -124,19 +127,28 @@ async fn rows_that_a_wrong_condition_has_marked_can_be_replayed(kind: Kind) {
     world.finish().await;
 }
 
-async fn published_rows_age_from_the_takeover_unless_they_have_updated_at(kind: Kind) {
-    for (column, kept) in [("updated_at", 20), ("queuebox_updated_at", 22)] {
+async fn published_rows_age_from_the_takeover(kind: Kind) {
+    const WEEK_US: i64 = 7 * 86_400 * 1_000_000;
+    for column in ["updated_at", "queuebox_updated_at"] {
         let world = with_old_relay(kind).await.relay(json!({
             "database": { "columnMapping": { "outbox": { "updatedAt": column } } },
-            "retention": { "outbox": { "maxAge": "7d" } },
+            "retention": { "outbox": { "maxAge": "7d", "cleanupInterval": "1s" } },
         }));
         let db = &world.db;
         db.execute("ALTER TABLE events RENAME COLUMN created_at TO updated_at").await;
         take_over(&world).await;
-        // The deletion of this row shows that a clean-up has run.
-        db.execute(&format!("UPDATE events SET {column} = {} WHERE seq = 1", db.in_seconds(-8 * 86_400))).await;
-        world.start().await;
-        db.wait_states("events", &[("sent", kept)]).await;
+        let worker = world.start().await;
+        worker.wait_metric("queuebox_cleanup_last_run_timestamp", &[("table", "outbox")], |at| at > 0.0).await;
+        db.wait_states("events", &[("sent", 23)]).await;
+
+        if column == "updated_at" {
+            // A week passes, except for the rows that QueueBox has delivered.
+            let record = "scope = 'position inbox (takeover) events'";
+            let stored = db.row(&format!("SELECT worker FROM queuebox_lane WHERE {record}")).await;
+            let earlier = stored["worker"].as_str().unwrap().parse::<i64>().unwrap() - WEEK_US;
+            db.execute(&format!("UPDATE queuebox_lane SET worker = '{earlier}' WHERE {record}")).await;
+            db.wait_states("events", &[("sent", 20)]).await;
+        }
         world.finish().await;
     }
 }
@@ -145,7 +157,7 @@ on_every_database!(
     takeover_says_what_will_be_sent,
     a_table_runs_in_order_and_is_given_back_as_documented,
     rows_that_a_wrong_condition_has_marked_can_be_replayed,
-    published_rows_age_from_the_takeover_unless_they_have_updated_at,
+    published_rows_age_from_the_takeover,
 );
 
 async fn a_script_gives_up_behind_an_open_transaction(kind: Kind) {

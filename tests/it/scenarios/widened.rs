@@ -213,7 +213,7 @@ mod filtered_message_leaves_no_row {
     /// The single-file configuration and its variables set the same limits.
     #[tokio::test]
     async fn from_file_and_from_variables() {
-        const HEAD: &str = "destinations:\n  d: {type: http, baseUrl: \"http://127.0.0.1:9\"}\nroutes: [{topicPattern: \"**\", destination: d}]\n";
+        const HEAD: &str = "database: {path: queuebox.db}\ndestinations:\n  d: {type: http, baseUrl: \"http://127.0.0.1:9\"}\nroutes: [{topicPattern: \"**\", destination: d}]\n";
         const IN_FILE: &str = "sources:\n  hooks: {path: /hooks, idempotencyKeyPath: $.id, topic: t, filter: {require: [{header: X-Kind, equals: order}]}}\n";
         const BARE: &str = "sources:\n  hooks: {path: /hooks, idempotencyKeyPath: $.id, topic: t}\n";
         let variables = [
@@ -234,7 +234,6 @@ mod filtered_message_leaves_no_row {
             worker.post_with("hooks", &[("x-kind", "order")], r#"{"id":"2"}"#).await.accepted();
             worker.wait_metric(FILTERED, &[("source", "hooks")], |count| count == 1.0).await;
             assert!(worker.process.terminate(PATIENCE).await.success());
-            // A file without a database has it here.
             let db = Db::sqlite(&folder.path().join("queuebox.db")).await;
             let rows = db.rows("SELECT idempotency_key FROM inbox").await;
             assert_eq!(rows, [json!({ "idempotency_key": "2" })], "what is dropped leaves no row");

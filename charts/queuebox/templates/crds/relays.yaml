@@ -3673,15 +3673,15 @@ spec:
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       deadMaxAge:
-                        description: "Deletes dead letters that are older. Default: maxAge."
+                        description: Deletes dead letters that are older. By default they stay.
                         maxLength: 32
                         type: string
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       maxAge:
                         description: >-
-                          Deletes messages that are older. Choose a longer time than senders take to
-                          repeat a message.
+                          Deletes processed messages that are older. Choose a longer time than senders
+                          take to repeat a message.
                         maxLength: 32
                         type: string
                         pattern: >-
@@ -3690,7 +3690,7 @@ spec:
                     description: Delivered messages and dead letters of the outbox.
                     x-kubernetes-validations:
                     - message: set an age or a count, not both
-                      rule: "!(has(self.maxCount) && (has(self.maxAge) || has(self.deadMaxAge)))"
+                      rule: "!(has(self.maxCount) && has(self.maxAge)) && !(has(self.deadMaxCount) && has(self.deadMaxAge))"
                     properties:
                       batchSize:
                         description: Messages per DELETE statement. Default 1000.
@@ -3704,21 +3704,27 @@ spec:
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       deadMaxAge:
-                        description: "Deletes dead letters that are older. Default: maxAge."
+                        description: Deletes dead letters that are older. By default they stay.
                         maxLength: 32
                         type: string
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                      deadMaxCount:
+                        description: >-
+                          Keeps this number of the newest dead letters, and deletes the others, however
+                          young. Prefer deadMaxAge.
+                        format: int64
+                        maximum: 1000000000000
+                        minimum: 1
+                        type: integer
                       maxAge:
-                        description: Deletes messages that are older.
+                        description: Deletes delivered messages that are older.
                         maxLength: 32
                         type: string
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       maxCount:
-                        description: >-
-                          Keeps this number of the newest delivered messages and of the newest dead
-                          letters, and deletes the others.
+                        description: Keeps this number of the newest delivered messages, and deletes the others.
                         format: int64
                         maximum: 1000000000000
                         minimum: 1

@@ -205,12 +205,17 @@ impl Reading<'_> {
                 };
                 !same(key, "enabled") && !same(key, "policy") && !unused_by_policy
             });
-            let converted = self.fields(&path, property(schema, table), &all);
+            let mut converted = self.fields(&path, property(schema, table), &all);
             let is_off = enabled.as_ref().is_some_and(|it| it != "true") || policy.as_deref() == Some("disabled");
             if is_off || converted.is_empty() {
                 continue;
             }
-            let deletes = ["maxAge", "deadMaxAge", "maxCount"].iter().any(|limit| converted.contains_key(*limit));
+            // The original applies its limit to dead letters too.
+            let limit = |field: &str, of_dead: &str| Some((of_dead.to_owned(), converted.get(field)?.clone()));
+            let inherited = limit("maxAge", "deadMaxAge").or_else(|| limit("maxCount", "deadMaxCount"));
+            let has_dead_limit = converted.contains_key("deadMaxAge") || converted.contains_key("deadMaxCount");
+            let deletes = has_dead_limit || inherited.is_some();
+            converted.extend(inherited.filter(|_| !has_dead_limit));
             if deletes && (enabled.is_none() || !matches!(policy.as_deref(), Some("age" | "count"))) {
                 let message = "deletes messages, which the original does only with retention.enabled: true and the policy \
                     AGE or COUNT; set both, or the policy DISABLED";

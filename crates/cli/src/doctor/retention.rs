@@ -1,6 +1,6 @@
 //! Says for each table whether it grows without end.
 
-use queuebox_api::checked::{Keep, Relay, TableRetention};
+use queuebox_api::checked::{Relay, TableRetention};
 use queuebox_core::{
     ports::schema::{Finding, Level},
     settings::OnSent,
@@ -9,7 +9,7 @@ use queuebox_core::{
 use super::finding;
 
 fn deletes_finished(retention: Option<&TableRetention>) -> bool {
-    retention.is_some_and(|it| !matches!(it.keep, Keep::Age { finished: None, .. }))
+    retention.is_some_and(|it| it.finished.is_some())
 }
 
 pub fn judge(relay: &Relay) -> Finding {

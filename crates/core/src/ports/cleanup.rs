@@ -50,8 +50,8 @@ pub struct Step {
 /// Makes passes over the rows of one target. Later passes use what earlier ones have learned about the table.
 ///
 /// Age is by `updated_at` in the outbox. In the inbox it is by `created_at`, and for dead letters by `processed_at`, which
-/// a pass sets where it is missing. A parent with open children stays, and so do a dead letter that its aggregate waits for
-/// and a row that somebody has locked.
+/// a pass sets where it is missing. A parent stays while it has open children, or dead ones whose replay would read it. So
+/// do a dead letter that its aggregate waits for and a row that somebody has locked.
 #[async_trait]
 pub trait Cleanup: Send {
     /// Reads some rows, or deletes one batch. After an error, the next call repeats the step.

@@ -371,7 +371,7 @@ pub struct OutboxBacklog {
 pub enum PruneRule {
     /// Rows that finished longer ago than this, in milliseconds.
     OlderThan(u64),
-    /// Keeps this number of the newest rows of each finished state.
+    /// Keeps this number of the newest rows.
     Beyond(u64),
 }
 

@@ -12,6 +12,8 @@ pub const RECORD_MAX: usize = 255;
 pub enum Record<'a> {
     /// How far a Source has read its stream, or which Kafka topics it knows. Each connector has its own form.
     Position { source: &'a str },
+    /// The name of the RabbitMQ stream to which a Source's position belongs. Empty if another Source has taken it over.
+    Stream { source: &'a str },
     /// The time of a Source's last message, and the webhooks that senders have to deliver again.
     Arrivals { source: &'a str },
     /// The messages that may have crashed workers: `MESSAGE COUNT TIME` for a broker, and a list of `DIGEST:COUNT:TIME`
@@ -34,6 +36,9 @@ pub enum Record<'a> {
     /// The last cleanup of the table with this name: `TIME RULES OUTCOME DETAIL`. The time is that of the last complete pass,
     /// in microseconds.
     Cleanup { table: &'a str },
+    /// When the script of `queuebox takeover` ran on the table with this name, in microseconds. Only a table that came
+    /// with its own `updated_at` has this record.
+    Takeover { table: &'a str },
 }
 
 impl Record<'_> {
@@ -42,6 +47,7 @@ impl Record<'_> {
         // The name of a Source contains no spaces or brackets, so no other record can be taken for a position.
         let name = match self {
             Self::Position { source } => source.to_owned(),
+            Self::Stream { source } => format!("(stream) {source}"),
             Self::Arrivals { source } => format!("arrivals {source}"),
             Self::Crashes { source } => format!("crashes {source}"),
             Self::WorkingEndpoints { destination } => format!("(working endpoints) {destination}"),
@@ -52,6 +58,7 @@ impl Record<'_> {
             Self::PassedRollouts { relay } => format!("(passed rollouts) {relay}"),
             Self::CheckedRollout { relay } => format!("(checked rollout) {relay}"),
             Self::Cleanup { table } => format!("(cleanup) {table}"),
+            Self::Takeover { table } => format!("(takeover) {table}"),
         };
         format!("position {inbox} {name}").chars().take(RECORD_MAX).collect()
     }
@@ -65,6 +72,7 @@ mod tests {
     fn records_have_the_scopes_that_releases_have_stored() {
         for (record, scope) in [
             (Record::Position { source: "orders" }, "position inbox orders"),
+            (Record::Stream { source: "orders" }, "position inbox (stream) orders"),
             (Record::Arrivals { source: "orders" }, "position inbox arrivals orders"),
             (Record::Crashes { source: "orders" }, "position inbox crashes orders"),
             (Record::WorkingEndpoints { destination: "customers" }, "position inbox (working endpoints) customers"),
@@ -75,6 +83,7 @@ mod tests {
             (Record::PassedRollouts { relay: 7 }, "position inbox (passed rollouts) 7"),
             (Record::CheckedRollout { relay: 7 }, "position inbox (checked rollout) 7"),
             (Record::Cleanup { table: "outbox" }, "position inbox (cleanup) outbox"),
+            (Record::Takeover { table: "events" }, "position inbox (takeover) events"),
         ] {
             assert_eq!(record.scope("inbox"), scope);
         }

@@ -7,7 +7,7 @@ use std::{
 
 use queuebox_core::{
     message::State,
-    ports::{Scope, outbox::PruneRule},
+    ports::{Inbox as _, Record, Scope, outbox::PruneRule},
 };
 use queuebox_engine::{
     ids::Ids,
@@ -129,6 +129,20 @@ async fn an_age_of_dead_rows_alone_touches_no_others() {
         assert_eq!(relay.start(true).await.counted.count("cleaned"), 1);
         assert_eq!(relay.calls(), [(table, touched, WEEK)]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_age_begins_no_earlier_than_the_takeover() {
+    let minutes = |minutes: u64| PruneRule::OlderThan(minutes * 60_000);
+    let relay = Relay::new(Scope::Outbox, Some(minutes(30)), Some(minutes(90)));
+    relay.records.save_record(Record::Takeover { table: "t" }, "0").await.unwrap();
+    let _worker = relay.start(true).await;
+    assert_eq!(relay.calls(), []);
+    sleep(60 * MINUTE).await;
+    let sent = (Scope::Outbox, State::Sent, minutes(30));
+    assert_eq!(relay.calls(), [sent]);
+    sleep(60 * MINUTE).await;
+    assert_eq!(relay.calls(), [sent, sent, (Scope::Outbox, State::Dead, minutes(90))]);
 }
 
 /// case D31, as far as the task goes

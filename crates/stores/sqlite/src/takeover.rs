@@ -369,6 +369,11 @@ impl SqliteStore {
         let added = columns.len() + additions.iter().filter(is_outbox_column).count();
         checks.add(script, &has_columns(outbox.len() + added));
         checks.add(script, &are_created(&[creations, indexes, others].concat()));
+        if self.column(outbox, "updated_at").is_some() {
+            script.record_time(names, Dialect::Sqlite, |sql| sql);
+            let scope = takeover::record_scope(names);
+            checks.add(script, &render(&format!("count(*) = 1 FROM {{lane}} WHERE scope = '{scope}'")));
+        }
         checks.commit(script);
     }
 

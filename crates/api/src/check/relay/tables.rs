@@ -88,28 +88,31 @@ pub(super) fn inbox(checker: &Checker<'_>, spec: Option<&InboxSpec>) -> Inbox {
 pub(super) fn retention(checker: &Checker<'_>, spec: Option<&RetentionSpec>, is_sqlserver: bool) -> Retention {
     let default = RetentionSpec::default();
     let spec = spec.unwrap_or(&default);
-    let table = |name: &str, keep: Option<Keep>, interval: Option<DurationText>, batch_size: Option<u32>| {
+    let table = |name: &str, finished: Option<Keep>, dead: Option<Keep>, interval, batch_size: Option<u32>| {
         let batch_size = batch_size.unwrap_or(1_000);
         if is_sqlserver && batch_size >= 5_000 {
             let at = format!("spec.retention.{name}.batchSize");
             checker.error(&at, "must be less than 5000 on SQL Server, which would lock the whole table");
         }
-        Some(TableRetention { keep: keep?, cleanup_interval: duration(interval, SECOND * 3_600), batch_size })
+        let cleanup_interval = duration(interval, SECOND * 3_600);
+        finished.or(dead).map(|_| TableRetention { finished, dead, cleanup_interval, batch_size })
     };
-    let age = |max: Option<DurationText>, dead: Option<DurationText>| {
-        (max.is_some() || dead.is_some())
-            .then(|| Keep::Age { finished: max.map(|it| it.0), dead: dead.or(max).map(|it| it.0) })
+    let by_age = |age: Option<DurationText>| age.map(|it| Keep::Age(it.0));
+    let by_age_or_count = |age: Option<DurationText>, count: Option<i64>, fields: &str| {
+        if age.is_some() && count.is_some() {
+            let hint = format!("remove {fields}");
+            checker.error_with_hint("spec.retention.outbox", "set an age or a count, not both", &hint);
+        }
+        count.and_then(|count| u64::try_from(count).ok()).map(Keep::Count).or(by_age(age))
     };
     let outbox = spec.outbox.as_ref().and_then(|it| {
-        if it.max_count.is_some() && (it.max_age.is_some() || it.dead_max_age.is_some()) {
-            checker.error("spec.retention.outbox", "set an age or a count, not both");
-        }
-        let count = it.max_count.and_then(|count| u64::try_from(count).ok()).map(Keep::Count);
-        table("outbox", count.or(age(it.max_age, it.dead_max_age)), it.cleanup_interval, it.batch_size)
+        let finished = by_age_or_count(it.max_age, it.max_count, "maxAge or maxCount");
+        let dead = by_age_or_count(it.dead_max_age, it.dead_max_count, "deadMaxAge or deadMaxCount");
+        table("outbox", finished, dead, it.cleanup_interval, it.batch_size)
     });
     let inbox = spec
         .inbox
         .as_ref()
-        .and_then(|it| table("inbox", age(it.max_age, it.dead_max_age), it.cleanup_interval, it.batch_size));
+        .and_then(|it| table("inbox", by_age(it.max_age), by_age(it.dead_max_age), it.cleanup_interval, it.batch_size));
     Retention { outbox, inbox }
 }

@@ -121,17 +121,21 @@ pub struct RetentionSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rule(
-    "!(has(self.maxCount) && (has(self.maxAge) || has(self.deadMaxAge)))", "set an age or a count, not both")))]
+    "!(has(self.maxCount) && has(self.maxAge)) && !(has(self.deadMaxCount) && has(self.deadMaxAge))",
+    "set an age or a count, not both")))]
 pub struct OutboxRetentionSpec {
-    /// Deletes messages that are older.
+    /// Deletes delivered messages that are older.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub max_age: Option<DurationText>,
-    /// Deletes dead letters that are older. Default: maxAge.
+    /// Deletes dead letters that are older. By default they stay.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub dead_max_age: Option<DurationText>,
-    /// Keeps this number of the newest delivered messages and of the newest dead letters, and deletes the others.
+    /// Keeps this number of the newest delivered messages, and deletes the others.
     #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
     pub max_count: Option<i64>,
+    /// Keeps this number of the newest dead letters, and deletes the others, however young. Prefer deadMaxAge.
+    #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
+    pub dead_max_count: Option<i64>,
     /// Pause between two cleanups. Default 1h.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub cleanup_interval: Option<DurationText>,
@@ -145,10 +149,10 @@ pub struct OutboxRetentionSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct InboxRetentionSpec {
-    /// Deletes messages that are older. Choose a longer time than senders take to repeat a message.
+    /// Deletes processed messages that are older. Choose a longer time than senders take to repeat a message.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub max_age: Option<DurationText>,
-    /// Deletes dead letters that are older. Default: maxAge.
+    /// Deletes dead letters that are older. By default they stay.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub dead_max_age: Option<DurationText>,
     /// Pause between two cleanups. Default 1h.

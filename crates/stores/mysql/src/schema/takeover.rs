@@ -155,6 +155,9 @@ impl MysqlStore {
         script.keys(takeover, &[&new_keys, &old_keys], |sql| self.names.render(sql, &[]));
         script.section("", ["UNLOCK TABLES".to_owned()]);
         script.section("Indexes.", render([helpers, indexes].concat()));
+        if has("updated_at") {
+            script.record_time(&self.names, Dialect::Mysql, |sql| sql);
+        }
         let finish = format!("ALTER TABLE {{outbox}} DROP COLUMN {UNFINISHED}");
         script.guard = None;
         script.section("Workers accept the table from here on.", render(vec![finish]));

@@ -186,6 +186,9 @@ impl PostgresStore {
             script.comment("No index can have the text of this type of key, so a large backlog is delivered slowly.");
         }
         script.section("The other tables of QueueBox, and the trigger that wakes workers.", render(others));
+        if has("updated_at") {
+            script.record_time(&names, Dialect::Postgres, |sql| sql);
+        }
         let grant =
             names.render("GRANT SELECT, INSERT, UPDATE, DELETE ON {outbox}, {inbox}, {worker}, {lane}, {pause}", &[]);
         let role = self.role().await?.replace('"', "\"\"");

@@ -10,7 +10,7 @@ use queuebox_core::{
 
 use crate::{
     Dialect,
-    finished::{HAS_NO_OPEN_CHILD, for_table, has_other_code},
+    finished::{for_table, has_other_code},
     portable::{Execution, Portable, Statement, Value},
     template::fill,
 };
@@ -26,6 +26,14 @@ const ROUTED: &str = ", CASE WHEN {key o.{o.key}} LIKE '_%' AND {can_block} THEN
 
 /// The `CASE` leaves the planner no other index than that of the addresses.
 const DUE_ROWS: &str = "{rows} AND CASE WHEN {in_state} AND {aged_at} < {?} THEN 1 END = 1";
+
+/// The replay of a dead copy reads its parent only if that was addressed to one endpoint, or has columns that are sent as
+/// headers. Other parents of dead copies go, because each pass would read them again.
+const NO_COPY_NEEDS_IT: &str = "(SELECT COUNT(*) FROM {outbox} c {by_parent} WHERE c.{o.parent_id} = o.{o.id}
+    AND CASE WHEN c.{o.state} IN ({word pending}, {word processing}) THEN 1
+             WHEN c.{o.state} = {word dead} AND o.{o.destination} LIKE '%/%' THEN 1
+             WHEN c.{o.state} = {word dead} THEN 1 --if header_columns
+        END = 1) = 0";
 
 const HOLDS_NO_AGGREGATE: &str = "(i.{i.lease_expires_at} IS NULL OR i.{i.lease_expires_at} < '9998-01-01')";
 
@@ -163,7 +171,7 @@ impl<P: Portable> Statements<P> {
 
     fn render(&self, text: &str, values: impl IntoIterator<Item = Value>) -> Statement {
         let (rows, index, is_free) = match self.table {
-            Scope::Outbox => ("{outbox_rows}", "idx_outbox_state_updated", HAS_NO_OPEN_CHILD),
+            Scope::Outbox => ("{outbox_rows}", "idx_outbox_state_updated", NO_COPY_NEEDS_IT),
             Scope::Inbox => ("{inbox_rows}", "idx_inbox_state_created", HOLDS_NO_AGGREGATE),
         };
         let can_block = has_other_code("o.{o.last_error}", DeadCode::BLOCKING_NOTHING);

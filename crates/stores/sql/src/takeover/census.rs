@@ -6,7 +6,11 @@ use queuebox_core::{
 };
 
 use super::{Filling, Ordinal, OwnColumns, Script};
-use crate::{Dialect, Names, portable::Portable, rows::Cells};
+use crate::{
+    Dialect, Names,
+    portable::{Portable, in_dialect},
+    rows::Cells,
+};
 
 const IS_OPEN: &str = "{o.state} IN ('pending', 'processing')";
 
@@ -179,7 +183,9 @@ pub async fn complete<S: Scan>(
     if takeover.sent != Takeover::NONE {
         let Census { to_mark, finished, .. } = count(store, names, takeover, true, None).await?;
         if to_mark.rows > 0 {
-            let update = names.render(&format!("UPDATE {{outbox}} SET {{o.state}} = 'sent' WHERE {IS_OPEN} AND"), &[]);
+            // Retention counts from `updated_at`, and these rows age from this switch.
+            let marks = in_dialect::<S>("{o.state} = 'sent', {o.updated_at} = {now}");
+            let update = names.render(&format!("UPDATE {{outbox}} SET {marks} WHERE {IS_OPEN} AND"), &[]);
             let detail = format!(
                 "table {:?} is taken over already, and {} of its waiting rows match --sent; to let QueueBox deliver them, \
                  use --sent none. If your old program has published them, stop the workers and run:\n{} {} = 1;",

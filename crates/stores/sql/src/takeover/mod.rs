@@ -5,7 +5,7 @@
 pub mod census;
 mod script;
 
-use queuebox_core::ports::schema::Takeover;
+use queuebox_core::ports::{Record, schema::Takeover};
 
 pub use self::script::{LOCK_TIMEOUT_SECONDS, Script};
 use crate::{
@@ -25,6 +25,11 @@ pub const HINT: &str =
 /// Whether the application's column `id`, if there is one, is not QueueBox's id.
 pub fn has_own_id(names: &Names) -> bool {
     !names.outbox_column("id").eq_ignore_ascii_case(ROW_ID)
+}
+
+/// The scope of the row that [`Script::record_time`] writes.
+pub fn record_scope(names: &Names) -> String {
+    Record::Takeover { table: names.outbox() }.scope(names.inbox())
 }
 
 /// Says that a column cannot work, and what to do. `column` is QueueBox's name for it, and `is` what is wrong, such as "has type bytea".

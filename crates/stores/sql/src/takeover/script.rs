@@ -2,8 +2,9 @@
 
 use queuebox_core::ports::schema::{Hazard, SCRIPT_NOTE, SCRIPT_WARNING, Takeover};
 
-use super::{OwnColumns, census};
+use super::{OwnColumns, census, record_scope};
 use crate::{
+    Dialect,
     names::Names,
     optional::OptionalColumns,
     portable::{self, Portable},
@@ -124,6 +125,24 @@ impl Script {
         let update = names.render("UPDATE {outbox} SET {o.state} = 'pending' WHERE", &[]);
         let update = format!("{} {} = 0", update.trim(), census::is_published(takeover));
         self.section("New rows wait, and so do the old ones that don't count as published.", [default, update]);
+    }
+
+    /// Records the time of the takeover, for a table whose own `updated_at` has earlier times. `wrap` makes a statement
+    /// one of the script.
+    pub fn record_time(&mut self, names: &Names, dialect: Dialect, wrap: impl Fn(String) -> String) {
+        let now_us = match dialect {
+            Dialect::Postgres => "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
+            Dialect::Mysql => "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))",
+            Dialect::Sqlite => "CAST((julianday('now') - julianday('1970-01-01')) * 86400000000 AS INTEGER)",
+            Dialect::SqlServer => "DATEDIFF_BIG(SECOND, '19700101', SYSUTCDATETIME()) * 1000000",
+        };
+        let scope = record_scope(names);
+        let templates = [
+            format!("DELETE FROM {{lane}} WHERE scope = '{scope}'"),
+            format!("INSERT INTO {{lane}} (scope, lane, worker, term) VALUES ('{scope}', 0, {now_us}, 0)"),
+        ];
+        let statements = templates.map(|template| wrap(names.render(&template, &[])));
+        self.section("Retention counts the age of old rows from now.", statements);
     }
 
     /// Names columns for which QueueBox has no value when it inserts a row.

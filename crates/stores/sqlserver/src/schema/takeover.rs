@@ -154,6 +154,9 @@ SET NOCOUNT ON;
         );
         script.keys(takeover, &[KEY_FROM_HEADER, &new_keys], |sql| deferred(self.templates.render(sql)));
         script.section("Indexes.", render(indexes));
+        if has("updated_at") {
+            script.record_time(&self.names, Dialect::SqlServer, deferred);
+        }
         script.section("", ["COMMIT TRANSACTION".to_owned()]);
         let required = actual.outbox_columns().filter(|(name, column)| {
             !column.is_nullable && !column.has_default && !takeover::is_filled(&self.names, name)

@@ -39,6 +39,7 @@ fn cases() -> Vec<(&'static str, Database, &'static str)> {
     let with_payload = || empty().with("outbox", "payload", "nvarchar");
     let with_topic = with_payload().with("outbox", "topic", "nvarchar").with("outbox", "id", "bigint identity");
     let with_headers = with_payload().with("outbox", "headers", "nvarchar").with("inbox", "note", "nvarchar");
+    let with_times = with_payload().with("outbox", "topic", "nvarchar").with("outbox", "updated_at", "datetime2");
     vec![
         ("an empty database, mapped columns", empty(), MAPPED_NAMES),
         ("version 14", Database::version_14(), USUAL_NAMES),
@@ -57,6 +58,7 @@ fn cases() -> Vec<(&'static str, Database, &'static str)> {
         ("all columns are missing, and some are mapped", bare(), MAPPED_NAMES),
         ("an application's table with a topic", with_topic.with("outbox", "attempt", "int"), OTHER_ID),
         ("an application's table with headers", with_headers, OWN_NAMES),
+        ("an application's table with updated_at", with_times, OWN_NAMES),
     ]
 }
 

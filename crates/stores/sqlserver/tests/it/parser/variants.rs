@@ -85,6 +85,7 @@ pub fn incomplete() -> Vec<Variant> {
         open(ENTERPRISE_2022, original(), |_| {}),
         open(STANDARD_2019, bare().with("inbox", "note", "nvarchar"), renamed),
         open(STANDARD_2019, for_takeover, renamed),
+        open(STANDARD_2019, bare().with("outbox", "updated_at", "datetime2"), renamed),
     ]
 }
 
