@@ -12,7 +12,7 @@ use super::{causes::said, pull::claim};
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, Worker, World, number, text};
 
 /// Every dump, with the messages of its README that it lacks.
-const DUMPS: [(&str, &[&str]); 31] = [
+const DUMPS: [(&str, &[&str]); 35] = [
     ("a2c93e5/postgres.sql", &["paused"]),
     ("a2c93e5/postgres-from-11.sql", &["paused"]),
     ("a2c93e5/sqlite.sql", &["paused"]),
@@ -47,6 +47,10 @@ const DUMPS: [(&str, &[&str]); 31] = [
     ("e4ba603/sqlite.sql", &[]),
     ("e4ba603/mariadb.sql", &[]),
     ("e4ba603/mysql.sql", &[]),
+    ("5472154/postgres.sql", &[]),
+    ("5472154/sqlite.sql", &[]),
+    ("5472154/mariadb.sql", &[]),
+    ("5472154/mysql.sql", &[]),
 ];
 
 /// The messages that only dumps of schema 16 and later have.
@@ -80,6 +84,8 @@ const WAREHOUSE: [&str; 8] = [
 const HISTORY: &str = "SELECT version, name, checksum, min_reader FROM queuebox_schema_history";
 
 const CLEANUPS: &str = "SELECT worker FROM queuebox_lane WHERE scope LIKE '%(cleanup)%' ORDER BY scope";
+
+const REVIEWS: &str = "SELECT worker FROM queuebox_lane WHERE scope LIKE '%arrivals reviews'";
 
 /// What waits for the destination `archive`. All but the last have one key.
 const PAUSED: [&str; 4] = ["paused", "paused-binary", "paused-tombstone", "push-binary"];
@@ -154,6 +160,8 @@ impl Release {
         let manifests = manifests
             .replace("port: 21520, managementPort: 21521", &format!("port: {http}, managementPort: {management}"))
             .replace("claimTimeout: 3s", "claimTimeout: 30s")
+            // The changelog's step for dead letters that `maxAge` has deleted.
+            .replace("outbox: {maxAge: 20000d,", "outbox: {maxAge: 20000d, deadMaxAge: 20000d,")
             .replace("http://127.0.0.1:21510", &self.world.receiver.url_for(""))
             .replace("{postgres: {urlFrom: {env: DATABASE_URL}}}", &database);
         let file = self.world.folder().join(format!("{management}.yaml"));
@@ -409,6 +417,17 @@ impl Release {
         assert_eq!(self.world.db.rows(CLEANUPS).await, records);
     }
 
+    /// Moves the period of refusals in the README of 5472154 to the last minute. Workers forget it after a day, and report
+    /// none that is only a moment long.
+    async fn renew_refusals(&self) {
+        let stored = self.world.db.row(REVIEWS).await;
+        let without_times = text(&stored, "worker").rsplitn(3, ' ').last().unwrap();
+        let last = jiff::Timestamp::now();
+        let record = format!("{without_times} {} {last}", last - Duration::from_secs(60));
+        let update = format!("UPDATE queuebox_lane SET worker = '{record}' WHERE scope LIKE '%arrivals reviews'");
+        self.world.db.execute(&update).await;
+    }
+
     /// Waits until nothing is left in the table `outbox` that may be delivered, and checks what was.
     async fn is_delivered(&self, outbox: &str) {
         let db = &self.world.db;
@@ -462,8 +481,15 @@ async fn is_served_again(dump: &'static str) {
     let history = db.rows(&format!("{HISTORY} ORDER BY version")).await;
     let is_since_e4ba603 = !release.having(&SINCE_E4BA603).is_empty();
     let cleanups = if is_since_e4ba603 { db.rows(CLEANUPS).await } else { Vec::new() };
+    let has_refusals = dump.starts_with("5472154");
+    if has_refusals {
+        release.renew_refusals().await;
+    }
     let worker = release.upgrade_under_traffic().await;
     release.is_delivered("outbox").await;
+    if has_refusals {
+        said(&release.world, &worker, "explain", &["Source reviews has rejected every webhook"]).await;
+    }
 
     let dead = [
         (
@@ -576,6 +602,10 @@ served_again! {
     e4ba603_on_sqlite = "e4ba603/sqlite.sql",
     e4ba603_on_mariadb = "e4ba603/mariadb.sql",
     e4ba603_on_mysql = "e4ba603/mysql.sql",
+    of_5472154_on_postgres = "5472154/postgres.sql",
+    of_5472154_on_sqlite = "5472154/sqlite.sql",
+    of_5472154_on_mariadb = "5472154/mariadb.sql",
+    of_5472154_on_mysql = "5472154/mysql.sql",
 }
 
 /// Each database that ran a migration has recorded its checksum, and would be refused after a change to the file.

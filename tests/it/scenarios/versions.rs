@@ -129,7 +129,8 @@ async fn every_statement(db: Db) {
     assert!(worker.process.terminate(PATIENCE).await.success());
 
     world.db.execute(&format!("UPDATE inbox SET created_at = {}", world.db.in_seconds(-7_200))).await;
-    let retention = json!({ "outbox": { "maxCount": 3 }, "inbox": { "maxAge": "1h" } });
+    let retention =
+        json!({ "outbox": { "maxCount": 3, "deadMaxCount": 3 }, "inbox": { "maxAge": "1h", "deadMaxAge": "1h" } });
     let world = world.relay(json!({ "retention": retention, "outbox": { "onSent": "Delete" } }));
     world.start().await;
     world.db.wait_states("inbox", &[]).await;
