@@ -100,6 +100,7 @@ fn intake(source: &checked::Source, relay: &checked::Relay) -> Result<SourceConf
     };
     Ok(SourceConfig {
         name: source.name.clone(),
+        sources_of_relay: relay.sources.iter().map(|it| it.name.clone()).collect(),
         kind,
         settings: source.settings.clone(),
         topic,

@@ -37,6 +37,55 @@ async fn a_rabbitmq_stream_is_read_on_after_a_restart_on_mysql() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_renamed_source_goes_on_in_its_rabbitmq_stream_and_an_added_one_reads_all() {
+    let line = Broker::shared(BrokerKind::RabbitMq).await.line().await;
+    line.remove().await;
+    let stream = json!({ "consumption": "pull", "rabbitmq": { "stream": true, "declareQueue": true } });
+    let mut world = World::on(Kind::Postgres).await.source("a", line.as_source()).source("a", stream.clone());
+    // Runs a worker until each Source has read two more messages, and returns the keys that each has stored.
+    let round = async |world: &World, first: u32, sources: &[&str]| {
+        let worker = world.start().await;
+        line.publish(&numbered(first..first + 2)).await;
+        for source in sources {
+            let saved = format!("scope = 'position inbox {source}' AND worker LIKE '{} %'", first + 1);
+            world
+                .db
+                .wait_row(&format!("SELECT count(*) AS n FROM queuebox_lane WHERE {saved}"), |row| row["n"] == 1)
+                .await;
+        }
+        worker.process.terminate(PATIENCE).await;
+        let keys = "string_agg(source || idempotency_key, ' ' ORDER BY source, idempotency_key)";
+        let stored = text(&world.db.row(&format!("SELECT {keys} AS keys FROM inbox")).await, "keys").to_owned();
+        world.db.execute("DELETE FROM inbox").await;
+        stored
+    };
+    assert_eq!(round(&world, 0, &["a"]).await, "a0 a1");
+    world = world.rename_source("a", "b");
+    assert_eq!(round(&world, 2, &["b"]).await, "b2 b3");
+    world = world.rename_source("b", "a");
+    assert_eq!(round(&world, 4, &["a"]).await, "a4 a5");
+    world = world.source("c", line.as_source()).source("c", stream);
+    assert_eq!(round(&world, 6, &["a", "c"]).await, "a6 a7 c0 c1 c2 c3 c4 c5 c6 c7");
+    world.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_source_for_a_rabbitmq_stream_takes_nothing_from_a_queue() {
+    let line = Broker::shared(BrokerKind::RabbitMq).await.line().await;
+    let world = World::on(Kind::Postgres).await.source("events", line.as_source());
+    let world = world.source("events", json!({ "consumption": "pull", "rabbitmq": { "stream": true } }));
+    line.publish(&numbered(0..3)).await;
+    let worker = world.spawn();
+    worker.process.wait_output("it is no stream; remove rabbitmq.stream", PATIENCE).await;
+    world.db.wait_states("inbox", &[]).await;
+    worker.process.terminate(PATIENCE).await;
+    let world = world.source("events", json!({ "rabbitmq": { "stream": null } }));
+    world.start().await;
+    world.db.wait_states("inbox", &[("pending", 3)]).await;
+    world.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kafka_with_latest_skips_no_record_after_its_offset_was_deleted_on_mysql() {
     let line = Broker::shared(BrokerKind::Kafka).await.line().await;
     let world = World::on(Kind::Mysql).await.source("events", line.as_source());

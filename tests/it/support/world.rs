@@ -128,6 +128,13 @@ impl World {
         self
     }
 
+    /// Gives a Source another name, and changes nothing else.
+    pub fn rename_source(mut self, old: &str, new: &str) -> Self {
+        let spec = self.others.remove(&("Source", old.to_owned())).unwrap();
+        self.others.insert(("Source", new.to_owned()), spec);
+        self
+    }
+
     /// Sets an environment variable of the workers that are started from now on.
     pub fn env(mut self, name: &str, value: &str) -> Self {
         self.environment.push((name.to_owned(), Some(value.to_owned())));

@@ -19,7 +19,7 @@ impl All<'_> {
     pub(super) fn join(self, report: &mut Report) {
         self.check_relay_refs();
         self.check_paths();
-        super::subscriptions::warn_of_shared(&self.sources);
+        super::subscriptions::refuse_shared(&self.sources);
         self.check_routes();
         for (checker, draft) in &self.destinations {
             let is_used = self.relays.iter().any(|(relay, relay_draft)| {

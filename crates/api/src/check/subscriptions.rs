@@ -1,55 +1,70 @@
-//! Warns of two Sources on one subscription. The broker gives each message to only one of them.
+//! Refuses two Sources on one subscription. The broker would give each message to only one of them.
 
 use super::{Checker, source::Draft};
 use crate::connectors::SourceConnector;
 
-pub(super) fn warn_of_shared(sources: &[(&Checker<'_>, Draft)]) {
+/// A subscription that two Sources name.
+struct Shared {
+    path: &'static str,
+    hint: &'static str,
+    /// False if only the broker knows whether the names mean the same.
+    is_certain: bool,
+}
+
+pub(super) fn refuse_shared(sources: &[(&Checker<'_>, Draft)]) {
     let checked = sources.iter().filter_map(|(checker, draft)| Some((*checker, draft.checked.as_ref()?)));
     let receiving: Vec<_> = checked.filter(|(_, source)| !source.paused).collect();
     for (index, (checker, source)) in receiving.iter().enumerate() {
         // In another namespace, the same host name or Secret may mean another broker.
-        let mut earlier =
-            receiving[..index].iter().filter(|(other, _)| other.object.namespace == checker.object.namespace);
-        let twin = earlier.find_map(|(_, other)| Some((&other.name, shared(&source.connector, &other.connector)?)));
-        if let Some((name, (path, advice))) = twin {
-            checker
-                .warning(path, format!("Source {name} has it too, so each gets only a part of the messages; {advice}"));
+        let earlier = receiving[..index].iter().filter(|(other, _)| other.object.namespace == checker.object.namespace);
+        let twins = earlier.filter_map(|(_, other)| Some((&other.name, shared(&source.connector, &other.connector)?)));
+        if let Some((name, Shared { path, hint, is_certain })) = twins.min_by_key(|(_, it)| !it.is_certain) {
+            let message = format!("Source {name} has it too, so each would get only a part of the messages");
+            if is_certain {
+                checker.error_with_hint(path, &message, hint);
+            } else {
+                checker.warning(path, format!("{message} if their logins belong to one account; {hint}"));
+            }
         }
     }
 }
 
-/// The field that names the subscription of both, and what to do.
-fn shared(one: &SourceConnector, other: &SourceConnector) -> Option<(&'static str, &'static str)> {
+fn shared(one: &SourceConnector, other: &SourceConnector) -> Option<Shared> {
+    let certain = |path, hint| Shared { path, hint, is_certain: true };
     match (one, other) {
         (SourceConnector::Kafka(one), SourceConnector::Kafka(other)) => {
             let is_shared = have_common_server(&one.cluster.bootstrap_servers, &other.cluster.bootstrap_servers)
                 && one.settings.group_id == other.settings.group_id
                 && one.settings.topics.iter().any(|topic| other.settings.topics.contains(topic));
-            is_shared.then_some((
-                "spec.kafka.groupId",
-                "give each its own group (by default, a new one reads old records again)",
-            ))
+            let hint = "give each its own group; by default, a new one reads old records again";
+            is_shared.then(|| certain("spec.kafka.groupId", hint))
         }
         (SourceConnector::Nats(one), SourceConnector::Nats(other)) => {
             let is_shared = have_common_server(&one.connection.servers, &other.connection.servers)
                 && one.connection.domain == other.connection.domain
                 && one.settings.stream == other.settings.stream
                 && one.settings.durable == other.settings.durable;
-            is_shared.then_some((
-                "spec.nats.durable",
-                "give each its own durable, unless their accounts differ (a new one reads old messages again)",
-            ))
+            is_shared.then(|| Shared {
+                path: "spec.nats.durable",
+                hint: "give each its own durable; a new one reads old messages again",
+                // Each account has its own streams.
+                is_certain: one.connection.login == other.connection.login
+                    && one.connection.tls == other.connection.tls,
+            })
         }
         (SourceConnector::RabbitMq(one), SourceConnector::RabbitMq(other)) => {
-            let is_shared = one.connection.url == other.connection.url && one.settings.queue == other.settings.queue;
-            is_shared.then_some(("spec.rabbitmq.queueName", "give each its own queue, unless it is a stream"))
+            let is_shared = one.connection.url == other.connection.url
+                && one.settings.queue == other.settings.queue
+                && !(one.settings.is_stream && other.settings.is_stream);
+            let hint = "give each its own queue; if this one is a stream, set rabbitmq.stream: true in both";
+            is_shared.then(|| certain("spec.rabbitmq.queueName", hint))
         }
         (SourceConnector::Sqs(one), SourceConnector::Sqs(other)) => (one.settings.queue_url
             == other.settings.queue_url)
-            .then_some(("spec.sqs.queueUrl", "give each its own queue")),
+            .then(|| certain("spec.sqs.queueUrl", "give each its own queue")),
         (SourceConnector::PubSub(one), SourceConnector::PubSub(other)) => (one.subscription.name
             == other.subscription.name)
-            .then_some(("spec.pubsub.subscription", "give each its own subscription")),
+            .then(|| certain("spec.pubsub.subscription", "give each its own subscription")),
         // The kinds are listed, so that a new one does not compile without its rule.
         (
             SourceConnector::Http(_)

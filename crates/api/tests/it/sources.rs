@@ -26,7 +26,7 @@ fn warns_of(path: &str, report: &Report) -> bool {
 }
 
 #[test]
-fn two_sources_on_one_subscription_get_a_warning() {
+fn the_second_source_on_a_subscription_is_refused() {
     for (path, source) in [
         ("spec.kafka.groupId", "kafka: {bootstrapServers: 'same:9092', topics: [same], groupId: same}"),
         ("spec.nats.durable", "nats: {servers: 'nats://same', stream: same, durable: same}"),
@@ -34,13 +34,31 @@ fn two_sources_on_one_subscription_get_a_warning() {
         ("spec.pubsub.subscription", "pubsub: {subscription: projects/p/subscriptions/same}"),
         ("spec.sqs.queueUrl", "sqs: {queueUrl: 'https://sqs.eu-west-1.amazonaws.com/123456789012/same'}"),
     ] {
-        assert!(warns_of(path, &report("", &[source, source])), "{source}");
+        let shared = report("", &[source, source]);
+        let refused: Vec<_> = shared.problems.iter().map(|it| (it.name.as_str(), it.path.as_str())).collect();
+        assert_eq!(refused, [("in1", path)]);
         assert!(!warns_of(path, &report("", &[source, &format!("paused: true, {source}")])), "{source}");
         for (at, _) in source.match_indices("same") {
             let other = format!("{}not{}", &source[..at], &source[at..]);
             assert!(!warns_of(path, &report("", &[source, &other])), "{other}");
         }
     }
+}
+
+#[test]
+fn two_sources_may_read_a_stream_if_both_say_so() {
+    let source = |is_stream| format!("rabbitmq: {{url: 'amqp://a', queueName: q, stream: {is_stream}}}");
+    assert!(!warns_of("spec.rabbitmq.queueName", &report("", &[&source(true), &source(true)])));
+    assert_eq!(report("", &[&source(true), &source(false)]).problems.len(), 1);
+}
+
+#[test]
+fn one_durable_under_two_logins_gets_a_warning_because_their_accounts_may_differ() {
+    let source = |user| {
+        format!("nats: {{servers: 'nats://a', stream: s, durable: d, username: {user}, passwordFrom: {{env: P}}}}")
+    };
+    assert!(warns_of("spec.nats.durable", &report("", &[&source("a"), &source("b")])));
+    assert_eq!(report("", &[&source("a"), &source("a")]).problems.len(), 1);
 }
 
 #[test]

@@ -298,6 +298,7 @@ macro_rules! store_tests {
         $crate::store_tests!(@module inbox, $harness;
             the_proof_of_a_writable_inbox_stores_nothing
             the_last_position_of_a_source_is_kept
+            the_readers_of_a_stream_are_listed
             a_message_is_admitted_whole
             a_stored_message_is_found_by_its_key
             a_repeat_is_a_duplicate

@@ -17,6 +17,7 @@
 //! A stream keeps acknowledged messages, so the source saves its position after each batch.
 
 mod backlog;
+mod place;
 mod subscribe;
 mod takeover;
 

@@ -55,6 +55,13 @@ pub(crate) fn at_last_chunk() -> FieldTable {
     arguments(AMQPValue::LongString("last".into()))
 }
 
+/// Arguments of a declaration that makes a stream.
+pub(crate) fn declaration() -> FieldTable {
+    let mut arguments = FieldTable::default();
+    arguments.insert("x-queue-type".into(), AMQPValue::LongString("stream".into()));
+    arguments
+}
+
 fn arguments(offset: AMQPValue) -> FieldTable {
     let mut arguments = FieldTable::default();
     arguments.insert(OFFSET.into(), offset);

@@ -120,6 +120,16 @@ pub trait Intake: Send + Sync + 'static {
         Ok(())
     }
 
+    /// The Sources that have read `stream`, and that the Relay no longer has. None if this Source has a place of its own.
+    async fn removed_readers(&self, _stream: &str) -> Result<Vec<RemovedReader>, Fault> {
+        Ok(Vec::new())
+    }
+
+    /// Saves that the position belongs to `stream`. No further Source then takes over from the Source `replaced`.
+    async fn save_stream(&self, _stream: &str, _replaced: Option<&str>) -> Result<(), Fault> {
+        Ok(())
+    }
+
     /// Reports that the broker no longer has the place where the source left off, so that messages may be missing.
     fn report_gap(&self, _detail: &str) {}
 
@@ -128,6 +138,15 @@ pub trait Intake: Send + Sync + 'static {
 
     /// Reports that a verified request with a body was taken for a handshake, so that it was not stored.
     fn report_handshake(&self) {}
+}
+
+/// A Source that has read a stream, and was then removed or renamed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemovedReader {
+    /// Its name.
+    pub source: String,
+    /// Its last [position](Intake::position).
+    pub position: Option<String>,
 }
 
 /// State of a source, for readiness, status and metrics.

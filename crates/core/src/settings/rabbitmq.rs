@@ -73,4 +73,6 @@ pub struct SourceSettings {
     pub readers: Readers,
     /// Whether the queue is declared, as a durable one. Otherwise it must exist.
     pub declare_queue: bool,
+    /// Whether the queue must be a stream. Otherwise it may be one.
+    pub is_stream: bool,
 }

@@ -15,7 +15,7 @@ use queuebox_core::{
     Fault,
     ports::{
         Admission, Intake, Received, Source,
-        source::{BrokerBacklog, SourceHealth},
+        source::{BrokerBacklog, RemovedReader, SourceHealth},
     },
 };
 use tokio::{
@@ -78,6 +78,14 @@ impl Intake for WatchedIntake {
 
     async fn save_position(&self, position: &str) -> Result<(), Fault> {
         self.intake.save_position(position).await
+    }
+
+    async fn removed_readers(&self, stream: &str) -> Result<Vec<RemovedReader>, Fault> {
+        self.intake.removed_readers(stream).await
+    }
+
+    async fn save_stream(&self, stream: &str, replaced: Option<&str>) -> Result<(), Fault> {
+        self.intake.save_stream(stream, replaced).await
     }
 
     fn report_gap(&self, detail: &str) {

@@ -266,6 +266,10 @@ impl Inbox for MysqlStore {
         queuebox_sql::records::read(self, &record.scope(self.names.inbox())).await
     }
 
+    async fn stream_readers(&self, stream: &str) -> Result<Vec<String>, Fault> {
+        queuebox_sql::records::stream_readers(self, self.names.inbox(), stream).await
+    }
+
     async fn save_record(&self, record: Record<'_>, content: &str) -> Result<(), Fault> {
         queuebox_sql::records::save(self, &record.scope(self.names.inbox()), content).await
     }

@@ -10,7 +10,7 @@ use lapin::{
 use queuebox_core::ports::{Intake, Source as _};
 use tokio::time::timeout;
 
-use super::{RabbitSource, Subscription};
+use super::{RabbitSource, Subscription, place::Place};
 use crate::{
     config::CONNECT_TIMEOUT,
     link::{Link, NOT_FOUND, PRECONDITION_FAILED},
@@ -26,14 +26,20 @@ impl RabbitSource {
         if self.config.settings.declare_queue && !self.exists(link).await? {
             let channel = link.channel(CONNECT_TIMEOUT).await?;
             let options = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
-            link.within(CONNECT_TIMEOUT, channel.queue_declare(self.queue()?, options, FieldTable::default())).await?;
+            let arguments = if self.config.settings.is_stream { stream::declaration() } else { FieldTable::default() };
+            link.within(CONNECT_TIMEOUT, channel.queue_declare(self.queue()?, options, arguments)).await?;
         }
-        let saved = intake.position().await.map_err(|fault| format!("cannot read the saved position: {fault}"))?;
-        let saved = saved.as_deref().and_then(Position::parse);
+        let queue = &self.config.settings.queue;
+        let place =
+            Place::find(intake, queue).await.map_err(|fault| format!("cannot read the saved position: {fault}"))?;
         // AMQP does not tell the type of a queue, but only a stream accepts an offset.
-        let Some(mut subscription) = self.consume_stream(link, saved.as_ref()).await? else {
+        let Some(mut subscription) = self.consume_stream(link, place.position()).await? else {
+            if self.config.settings.is_stream {
+                return Err("it is no stream; remove rabbitmq.stream, and give each Source its own queue".to_owned());
+            }
             return self.consume_queue(link).await;
         };
+        let saved = place.take(intake, queue).await.map_err(|fault| format!("cannot save the position: {fault}"))?;
         let Some(saved) = saved else { return Ok(subscription) };
         if self.resume(link, &mut subscription, &saved).await? {
             return Ok(subscription);

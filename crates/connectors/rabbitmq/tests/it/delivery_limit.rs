@@ -83,7 +83,7 @@ impl Waiting {
         self.running.intake.log().iter().any(|(_, message, _)| message.is_redelivered)
     }
 
-    async fn is_stored_in_the_end(self) {
+    async fn expect_stored_in_the_end(self) {
         self.running.intake.decide(|_| Answer::Take);
         until("the message is stored", || async { self.running.intake.stored().get(&b"waits"[..]).map(drop) }).await;
         self.running.is_up().await;
@@ -95,7 +95,7 @@ async fn a_full_inbox_is_waited_for_without_a_subscription(broker: RabbitMq) {
     let waiting = Waiting::start(&broker, "quorum", Answer::FailWith(FaultCode::Resources)).await;
     waiting.cut().await;
     assert!(!waiting.was_redelivered());
-    waiting.is_stored_in_the_end().await;
+    waiting.expect_stored_in_the_end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -114,7 +114,7 @@ async fn a_message_that_fails_alone_outlasts_the_limit() {
     waiting.proxy.cut();
     until("the second delivery", || async { waiting.was_redelivered().then_some(()) }).await;
     waiting.cut().await;
-    waiting.is_stored_in_the_end().await;
+    waiting.expect_stored_in_the_end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -123,5 +123,5 @@ async fn a_message_that_fails_alone_keeps_no_other_out_of_a_queue_without_a_limi
     waiting.proxy.cut();
     waiting.client.publish("q", b"passes", Default::default()).await;
     waiting.running.intake.stores(1).await;
-    waiting.is_stored_in_the_end().await;
+    waiting.expect_stored_in_the_end().await;
 }

@@ -75,6 +75,7 @@ pub fn source(url: &str, queue: &str) -> SourceConfig {
             queue: queue.to_owned(),
             prefetch: 10,
             declare_queue: false,
+            is_stream: false,
             readers: queuebox_core::settings::Readers::All,
         },
         prefetch_bytes: 1 << 30,

@@ -55,6 +55,8 @@ pub enum KeyRule {
 pub struct SourceConfig {
     /// Stored in `inbox.source`.
     pub name: String,
+    /// The names of all Sources of the Relay, also the paused ones.
+    pub sources_of_relay: Vec<String>,
     pub kind: SourceKind,
     pub settings: IntakeSettings,
     /// Rendered when the message is received, for push rows.

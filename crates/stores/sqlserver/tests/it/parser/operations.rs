@@ -49,6 +49,7 @@ pub async fn run_all(store: &SqlServerStore) {
     read_endpoints(store).await;
     record_failing_endpoints(store).await;
     store.examine().await.ok();
+    store.stream_readers("orders").await.ok();
     store.hazards().await.ok();
     store.connections().await.ok();
     store.check_inbox_owner(true).await.ok();
