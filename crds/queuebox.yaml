@@ -3669,15 +3669,15 @@ spec:
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       deadMaxAge:
-                        description: "Deletes dead letters that are older. Default: maxAge."
+                        description: Deletes dead letters that are older. By default they stay.
                         maxLength: 32
                         type: string
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       maxAge:
                         description: >-
-                          Deletes messages that are older. Choose a longer time than senders take to
-                          repeat a message.
+                          Deletes processed messages that are older. Choose a longer time than senders
+                          take to repeat a message.
                         maxLength: 32
                         type: string
                         pattern: >-
@@ -3686,7 +3686,7 @@ spec:
                     description: Delivered messages and dead letters of the outbox.
                     x-kubernetes-validations:
                     - message: set an age or a count, not both
-                      rule: "!(has(self.maxCount) && (has(self.maxAge) || has(self.deadMaxAge)))"
+                      rule: "!(has(self.maxCount) && has(self.maxAge)) && !(has(self.deadMaxCount) && has(self.deadMaxAge))"
                     properties:
                       batchSize:
                         description: Messages per DELETE statement. Default 1000.
@@ -3700,21 +3700,27 @@ spec:
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       deadMaxAge:
-                        description: "Deletes dead letters that are older. Default: maxAge."
+                        description: Deletes dead letters that are older. By default they stay.
                         maxLength: 32
                         type: string
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
+                      deadMaxCount:
+                        description: >-
+                          Keeps this number of the newest dead letters, and deletes the others, however
+                          young. Prefer deadMaxAge.
+                        format: int64
+                        maximum: 1000000000000
+                        minimum: 1
+                        type: integer
                       maxAge:
-                        description: Deletes messages that are older.
+                        description: Deletes delivered messages that are older.
                         maxLength: 32
                         type: string
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                       maxCount:
-                        description: >-
-                          Keeps this number of the newest delivered messages and of the newest dead
-                          letters, and deletes the others.
+                        description: Keeps this number of the newest delivered messages, and deletes the others.
                         format: int64
                         maximum: 1000000000000
                         minimum: 1
@@ -8521,7 +8527,8 @@ spec:
                   keepRefused:
                     description: |-
                       Keeps a verified webhook that the Source refuses as a dead letter, with its body before the transform. Needs
-                      auth. Default true with auth, but false with a transform, which may be there to remove personal data.
+                      auth. Required if the Source also has a transform, which may be there to remove personal data. Otherwise
+                      default true with auth.
                     type: boolean
                   path:
                     description: >-
@@ -8591,8 +8598,8 @@ spec:
                 type: string
               idempotencyKeyPath:
                 description: |-
-                  JSONPath of the idempotency key in the body, or a list of them. Default $.id for brokers, where an empty list
-                  selects the id of the broker.
+                  JSONPath of the idempotency key in the body, or a list of them. Required unless another field names the key.
+                  For brokers, an empty list selects the id of the message.
                 x-kubernetes-preserve-unknown-fields: true
               ignoreIdempotencyKeyHeader:
                 description: "For brokers: does not take the idempotency key from the header x-idempotency-key. Default false."
@@ -8656,7 +8663,8 @@ spec:
                   idempotencyKeyFallback:
                     description: |-
                       Idempotency key of messages that have none: Digest (SHA-256 of the body) or Position (topic, partition and
-                      offset). Default Digest, or Position if idempotencyKeyPath is an empty list.
+                      offset). If you set Digest, a second message with the same body is a doubtful repeat. By default it is passed
+                      on, and the key is the digest, or the position if idempotencyKeyPath is an empty list.
                     enum:
                     - Digest
                     - Position
@@ -9159,7 +9167,8 @@ spec:
                   idempotencyKeyFallback:
                     description: |-
                       Idempotency key of messages that have none: Digest (SHA-256 of the body) or Position (stream and sequence).
-                      Default Digest, or Position if idempotencyKeyPath is an empty list.
+                      If you set Digest, a second message with the same body is a doubtful repeat. By default it is passed on, and the
+                      key is the digest, or the position if idempotencyKeyPath is an empty list.
                     enum:
                     - Digest
                     - Position
@@ -9524,9 +9533,9 @@ spec:
                       }}. Default false.
                     type: boolean
                   idempotencyKeyFallback:
-                    description: >-
-                      Idempotency key of messages that have none. RabbitMQ supports only Digest, the
-                      SHA-256 of the body.
+                    description: |-
+                      Idempotency key of messages that have none. RabbitMQ supports only Digest, the SHA-256 of the body. If you
+                      set it, a second message with the same body is a doubtful repeat. By default it is passed on.
                     enum:
                     - Digest
                     - Position
@@ -9583,6 +9592,11 @@ spec:
                     - One
                     - All
                     type: string
+                  stream:
+                    description: |-
+                      States that the queue is a stream, of which each Source gets all messages. Required if two Sources read it. The
+                      Source then reads no other kind of queue, and declareQueue creates a stream. Default false.
+                    type: boolean
                   tls:
                     description: Private CA and client certificate.
                     x-kubernetes-validations:

@@ -32,6 +32,7 @@ metadata: {name: returns}
 spec:
   relayRef: {name: shop-nats}
   consumption: pull
+  idempotencyKeyPath: $.eventId
   nats:
     servers: nats://nats.broker.svc:4222
     tokenFrom: {secretKeyRef: {name: nats, key: token}}

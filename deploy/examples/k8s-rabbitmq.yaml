@@ -36,6 +36,7 @@ metadata: {name: stock}
 spec:
   relayRef: {name: shop-rabbitmq}
   topic: stock.changed
+  idempotencyKeyPath: $.eventId
   rabbitmq:
     url: amqp://rabbitmq.broker.svc:5672
     username: queuebox

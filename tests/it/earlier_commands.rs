@@ -80,7 +80,14 @@ async fn every_command_line_of_a2c93e5_works() {
 async fn check_accepts_the_manifests_of_a2c93e5_with_warnings() {
     for file in std::fs::read_dir(a2c93e5("old-forms")).unwrap() {
         let file = file.unwrap().path();
-        let (status, out, log) = Process::queuebox(["check", "-f"]).arg(&file).run(PATIENCE).await;
+        let mut manifests = std::fs::read_to_string(&file).unwrap();
+        if file.ends_with("brokers.yaml") {
+            // The changelog's step for a broker's Source without a key.
+            manifests = manifests.replace("  relayRef:", "  idempotencyKeyPath: $.id\n  relayRef:");
+        }
+        let copy = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&copy, manifests).unwrap();
+        let (status, out, log) = Process::queuebox(["check", "-f"]).arg(copy.path()).run(PATIENCE).await;
         assert!(status.success() && format!("{out}{log}").contains("deprecated"), "{}: {out}{log}", file.display());
     }
 }

@@ -4,10 +4,10 @@
 
 # ---- Source ----------------------------------------------------------------------------------------------------------
 - {name: webhook, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
-- {name: webhook with every attribute, kind: Source, decides: accept, spec: {relayRef: {name: shop}, paused: true, consumption: push, topic: "{{ eventType }}", idempotencyKeyPath: [$.id, $.key], eventTypeExpression: type, aggregateIdPath: $.a, initialDelay: 5s, scheduledAtHeader: x-at, filter: {require: [{header: a, exists: true}], exclude: [{header: b, in: [x, z]}]}, transform: {expression: $, onError: Skip}, http: {path: /a, rateLimit: {requestsPerMinute: 60}, auth: {hmac: {secretFrom: {secretKeyRef: {name: s, key: k}}, signaturePrefix: "", timestampHeader: x-t, timestampTolerance: 1m}}}}}
-- {name: rabbitmq source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, rabbitmq: {url: "amqp://mq/", username: u, passwordFrom: {secretKeyRef: {name: s, key: k}}, queueName: q}}}
-- {name: kafka source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, kafka: {bootstrapServers: "k:9092", groupId: g, topics: [t]}}}
-- {name: nats source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, nats: {servers: "n:4222", stream: s, durable: d, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}
+- {name: webhook with every attribute, kind: Source, decides: accept, spec: {relayRef: {name: shop}, paused: true, consumption: push, topic: "{{ eventType }}", idempotencyKeyPath: [$.id, $.key], eventTypeExpression: type, aggregateIdPath: $.a, initialDelay: 5s, scheduledAtHeader: x-at, filter: {require: [{header: a, exists: true}], exclude: [{header: b, in: [x, z]}]}, transform: {expression: $, onError: Skip}, http: {path: /a, keepRefused: true, rateLimit: {requestsPerMinute: 60}, auth: {hmac: {secretFrom: {secretKeyRef: {name: s, key: k}}, signaturePrefix: "", timestampHeader: x-t, timestampTolerance: 1m}}}}}
+- {name: rabbitmq source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, rabbitmq: {url: "amqp://mq/", username: u, passwordFrom: {secretKeyRef: {name: s, key: k}}, queueName: q}}}
+- {name: kafka source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, kafka: {bootstrapServers: "k:9092", groupId: g, topics: [t]}}}
+- {name: nats source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, nats: {servers: "n:4222", stream: s, durable: d, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}
 - {name: null counts as absent, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: null, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a, auth: null}, nats: null}}
 - {name: null in a reference counts as absent, kind: Source, decides: accept, spec: {relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {secretKeyRef: {name: s, key: k}, env: null}}}}}}
 - {name: no relayRef, kind: Source, decides: schema, spec: {http: {path: /a}}}
@@ -19,9 +19,9 @@
 - {name: duration without a unit, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: "5", http: {path: /a}}}
 - {name: duration as a number, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 5, http: {path: /a}}}
 - {name: fractional duration, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 1.5s, http: {path: /a}}}
-- {name: prefetch beyond the protocol, kind: Source, decides: schema, spec: {relayRef: {name: shop}, rabbitmq: {url: "amqp://mq/", queueName: q, prefetchCount: 70000}}}
+- {name: prefetch beyond the protocol, kind: Source, decides: schema, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, rabbitmq: {url: "amqp://mq/", queueName: q, prefetchCount: 70000}}}
 - {name: rate of zero, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, rateLimit: {requestsPerMinute: 0}}}}
-- {name: no topics, kind: Source, decides: schema, spec: {relayRef: {name: shop}, kafka: {bootstrapServers: "k:9092", groupId: g, topics: []}}}
+- {name: no topics, kind: Source, decides: schema, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, kafka: {bootstrapServers: "k:9092", groupId: g, topics: []}}}
 - {name: "exists: false", kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, filter: {require: [{header: a, exists: false}]}, http: {path: /a}}}
 - {name: no kind, kind: Source, decides: cel, spec: {relayRef: {name: shop}}}
 - {name: two kinds, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}, nats: {servers: "n:4222", stream: s, durable: d}}}
@@ -40,8 +40,8 @@
 - {name: reference to two places, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {env: A, file: /a}}}}}}
 - {name: reference to nothing, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {}}}}}}
 - {name: two tests in a rule, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, filter: {require: [{header: a, equals: x, in: [z]}]}, http: {path: /a}}}
-- {name: rabbitmq without a url, kind: Source, decides: cel, spec: {relayRef: {name: shop}, rabbitmq: {queueName: q}}}
-- {name: certificate without a key, kind: Source, decides: cel, spec: {relayRef: {name: shop}, nats: {servers: "n:4222", stream: s, durable: d, tls: {certFrom: {secretKeyRef: {name: s, key: k}}}}}}
+- {name: rabbitmq without a url, kind: Source, decides: cel, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, rabbitmq: {queueName: q}}}
+- {name: certificate without a key, kind: Source, decides: cel, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, nats: {servers: "n:4222", stream: s, durable: d, tls: {certFrom: {secretKeyRef: {name: s, key: k}}}}}}
 - {name: relayRef changes, kind: Source, decides: accept, old: {relayRef: {name: other}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
 - {name: kind of a source changes, kind: Source, decides: cel, old: {relayRef: {name: shop}, nats: {servers: "n:4222", stream: s, durable: d}}, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
 - {name: other fields change, kind: Source, decides: accept, old: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}, spec: {relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.key, http: {path: /b}}}
@@ -104,13 +104,13 @@
 - {name: kafka login with an AWS identity and a token, kind: Destination, decides: cel, spec: {kafka: {bootstrapServers: "k:9092", topic: t, tls: {}, sasl: {mechanism: OAUTHBEARER, awsIam: {region: eu-west-1}, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}}
 - {name: pubsub destination, kind: Destination, decides: accept, spec: {pubsub: {topic: projects/p/topics/abc, endpoint: "http://127.0.0.1:1"}}}
 - {name: ordered pubsub destination without a region, kind: Destination, decides: cel, spec: {pubsub: {topic: projects/p/topics/abc}}}
-- {name: pubsub source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, pubsub: {subscription: projects/p/subscriptions/abc, endpoint: "http://127.0.0.1:1"}}}
+- {name: pubsub source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, pubsub: {subscription: projects/p/subscriptions/abc, endpoint: "http://127.0.0.1:1"}}}
 - {name: database login with a Google identity, kind: Relay, decides: accept, spec: {database: {postgres: {host: h, database: d, username: u, googleIam: true}}}}
 - {name: database login with a Google identity and a URL, kind: Relay, decides: cel, spec: {database: {mysql: {urlFrom: {secretKeyRef: {name: s, key: k}}, googleIam: true}}}}
 - {name: SQL Server with a Google identity, kind: Relay, decides: cel, spec: {database: {sqlserver: {host: h, database: d, username: u, googleIam: true}}}}
 - {name: sqs destination, kind: Destination, decides: accept, spec: {sqs: {queueUrl: "http://127.0.0.1:1/1/q.fifo", region: eu-west-1}}}
 - {name: sns destination, kind: Destination, decides: accept, spec: {sns: {topicArn: "arn:aws:sns:eu-west-1:1:t", endpoint: "http://127.0.0.1:1"}}}
-- {name: sqs source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, sqs: {queueUrl: "http://127.0.0.1:1/1/q", region: eu-west-1, unwrapSns: true}}}
+- {name: sqs source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, sqs: {queueUrl: "http://127.0.0.1:1/1/q", region: eu-west-1, unwrapSns: true}}}
 - {name: database login with an AWS identity, kind: Relay, decides: accept, spec: {database: {postgres: {host: h, database: d, username: u, awsIam: {region: eu-west-1}}}}}
 - {name: database login with an AWS identity and a URL, kind: Relay, decides: cel, spec: {database: {mysql: {urlFrom: {secretKeyRef: {name: s, key: k}}, awsIam: {region: eu-west-1}}}}}
 - {name: SQL Server with an AWS identity, kind: Relay, decides: cel, spec: {database: {sqlserver: {host: h, database: d, username: u, awsIam: {region: eu-west-1}}}}}
@@ -145,6 +145,8 @@
 - {name: url and host, kind: Relay, decides: cel, spec: {database: {postgres: {urlFrom: {secretKeyRef: {name: s, key: k}}, host: h}}}}
 - {name: kind of the database changes, kind: Relay, decides: cel, old: {database: {mysql: {host: h, database: d, username: u}}}, spec: {database: {postgres: {host: h, database: d, username: u}}}}
 - {name: database appears, kind: Relay, decides: accept, old: {}, spec: {database: {postgres: {host: h, database: d, username: u}}}}
+- {name: count and age of dead letters, kind: Relay, decides: accept, spec: {database: {postgres: {host: h, database: d, username: u}}, retention: {outbox: {maxCount: 5, deadMaxAge: 90d}}}}
+- {name: both limits of dead letters, kind: Relay, decides: cel, spec: {database: {postgres: {host: h, database: d, username: u}}, retention: {outbox: {deadMaxAge: 7d, deadMaxCount: 5}}}}
 - {name: age and count, kind: Relay, decides: cel, spec: {database: {postgres: {host: h, database: d, username: u}}, retention: {outbox: {maxAge: 7d, maxCount: 5}}}}
 - {name: equal ports, kind: Relay, decides: cel, spec: {database: {postgres: {host: h, database: d, username: u}}, http: {port: 9090}}}
 - {name: admin without auth, kind: Relay, decides: cel, spec: {database: {postgres: {host: h, database: d, username: u}}, admin: {enabled: true}}}

@@ -109,7 +109,7 @@ pub enum DeadCode {
     BadKey,
     /// A broker message whose headers or properties could be read only in part.
     Undecodable,
-    /// A broker message whose default key belongs to a stored message with another body.
+    /// A broker message whose `$.id` belonged to a message with another body. Only releases up to 0.3 wrote this code.
     KeyConflict,
     /// A received message whose key is known, although it may be another event.
     DoubtfulRepeat,

@@ -122,6 +122,10 @@ pub struct EvaluationError {
     exceeded: Option<Exceeded>,
 }
 
+/// The error of a transform whose result is undefined. Passing on `null` instead would lose the message's content.
+pub const NO_RESULT: &str =
+    "the expression has no result; correct its paths, or write `$exists(x) ? x : null` if null is what you mean";
+
 /// The resource that an evaluation ran out of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Exceeded {
@@ -215,15 +219,18 @@ impl Expression {
         &self.source
     }
 
-    /// The result as JSON text; an undefined one is `null`.
+    /// The result as JSON text.
     ///
     /// # Errors
-    /// The expression failed, a bound was met, or the input or the result cannot be handled.
+    /// The expression failed or has no result, a bound was met, or the input or the result cannot be handled.
     pub async fn json(&self, input: Bytes, variables: Variables, bounds: Bounds) -> Result<Bytes, EvaluationError> {
         let read_input = if self.takes_text { read_text } else { read };
         self.run(input.len(), bounds, move |program, cancel| {
             let result =
                 evaluate_on(program, &read_input(&input, bounds.memory.input_max())?, &variables, bounds, cancel)?;
+            if result.is_undefined() {
+                return Err(EvaluationError::new(NO_RESULT));
+            }
             let text = write(&result, bounds)?;
             json::scan(&text, bounds.json, &mut ())
                 .map_err(|problem| EvaluationError::new(format!("result: {problem}")))?;

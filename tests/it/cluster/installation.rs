@@ -134,6 +134,70 @@ async fn objects_of_earlier_crds_survive_an_upgrade() {
     team.finish(prober, 0).await;
 }
 
+/// Removes lines from the manifests that the workers run, as if an earlier release had accepted them so.
+async fn remove_from_configuration(team: &Team, lines: &[&str]) {
+    for mut map in team.node.list(&team.namespace, "configmaps", "queuebox.io/relay=shop").await {
+        let text = map["data"]["manifests.yaml"].as_str().unwrap();
+        let kept: Vec<&str> =
+            text.lines().filter(|line| !lines.contains(&line.trim().replace('"', "").as_str())).collect();
+        assert_eq!(kept.len() + lines.len(), text.lines().count(), "{text}");
+        map["data"]["manifests.yaml"] = json!(kept.join("\n"));
+        // It is immutable.
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, map.to_string()).unwrap();
+        team.node.kubectl(&["replace", "--force", "-f", file.path().to_str().unwrap()]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_relay_that_an_upgrade_refuses_keeps_its_workers_and_names_the_lines_to_add() {
+    const LINES: [&str; 2] = ["idempotencyKeyPath: $.eventId", "keepRefused: true"];
+    let team = Team::new("an upgrade with new rules").await;
+    let (node, namespace) = (&team.node, team.namespace.as_str());
+    let sources = |key: Value, keeps_refused: Value| {
+        let nats = json!({"servers": "nats://127.0.0.1:1", "stream": "orders", "durable": "shop"});
+        let auth = json!({"bearer": {"tokenFrom": {"secretKeyRef": {"name": "shop-db", "key": "unrelated"}}}});
+        let mut orders = json!({"relayRef": {"name": "shop"}, "paused": true, "nats": nats});
+        crate::support::merge(&mut orders, json!({"idempotencyKeyPath": key}));
+        let mut cards = json!({
+            "relayRef": {"name": "shop"}, "topic": "card", "idempotencyKeyPath": "$.id", "transform": {"expression": "card"},
+            "http": {"path": "/cards", "auth": auth},
+        });
+        crate::support::merge(&mut cards, json!({"http": {"keepRefused": keeps_refused}}));
+        [custom("Source", "orders", orders), custom("Source", "cards", cards)]
+    };
+    team.apply(&sources(json!("$.eventId"), json!(true))).await;
+    team.start(json!({})).await;
+    let prober = team.probe().await;
+    prober.delivered(50).await;
+    let before = pod_ids(&team).await;
+
+    node.kubectl(&["scale", "-n", SYSTEM, "deployment", "--all", "--replicas=0"]).await;
+    node.kubectl(&["delete", "pods", "-n", SYSTEM, "-l", "app.kubernetes.io/component=operator"]).await;
+    team.apply(&sources(Value::Null, Value::Null)).await;
+    remove_from_configuration(&team, &LINES).await;
+    let next = format!("{}-next", node.tag);
+    node.release(SYSTEM, &next, &["--force-conflicts"]).await;
+
+    let relay = node.wait_condition(namespace, "relay/shop", "Stalled", "True").await;
+    let summary = relay["status"]["summary"].as_str().unwrap();
+    for advice in [r#"add "idempotencyKeyPath: $.id""#, r#"add "keepRefused: true""#] {
+        assert!(summary.contains(advice), "{summary}");
+    }
+    prober.delivered(200).await;
+    assert_eq!(pod_ids(&team).await, before);
+
+    team.apply(&sources(json!("$.id"), json!(true))).await;
+    let has_image = |it: &Value| {
+        it["spec"]["template"]["spec"]["containers"][0]["image"].as_str().is_some_and(|it| it.ends_with(&next))
+    };
+    prober.under_load(node.wait_object(namespace, "deployment/shop-relay", has_image)).await;
+    prober.under_load(team.workers(1)).await;
+    team.ready().await;
+    prober.delivered(50).await;
+    team.finish(prober, 0).await;
+}
+
 #[tokio::test]
 async fn namespaced_install() {
     let node = Node::get().await;

@@ -26,7 +26,7 @@ use crate::{
 
 /// The keys of the Sources of one world. The seeds take them in turn.
 const KEYS: [&[Key]; 2] = [
-    &[Key::Path, Key::Header, Key::DefaultPath, Key::Missing, Key::OfBroker],
+    &[Key::Path, Key::Header, Key::Missing, Key::OfBroker],
     &[Key::Trusted, Key::Digest, Key::None, Key::PathDespiteHeader],
 ];
 
@@ -124,7 +124,7 @@ impl Run {
         for (sender, _) in &self.sources {
             self.world = self.world.source(&sender.name, json!({ "transform": null }));
         }
-        for code in ["refused_webhook", "doubtful_repeat", "key_conflict"] {
+        for code in ["refused_webhook", "doubtful_repeat"] {
             self.world
                 .printed(&["dead-letters", "replay", "--table", "inbox", "--code", code, "--include-rejected"])
                 .await;

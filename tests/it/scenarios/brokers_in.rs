@@ -61,25 +61,38 @@ fn events_of_one_order() -> [Message; 2] {
     ["created", "paid"].map(|status| Message::new(json!({ "id": 7, "status": status }).to_string()))
 }
 
-async fn events_with_the_same_default_key_are_both_kept_on_mysql(kind: BrokerKind) {
+async fn events_with_the_same_key_are_both_kept_on_mysql(kind: BrokerKind) {
     let line = Broker::shared(kind).await.line().await;
-    let world = World::on(Kind::Mysql)
-        .await
-        .source("events", line.as_source())
-        .source("events", json!({ "idempotencyKeyPath": null }));
+    let world = World::on(Kind::Mysql).await.source("events", line.as_source());
     let worker = world.start().await;
     let [created, paid] = events_of_one_order();
     line.publish(&[created.clone(), paid.clone(), paid, created]).await;
     world.db.wait_states("inbox", &[("processed", 1), ("dead", 1)]).await;
-    worker.wait_metric("queuebox_inbox_messages_total", &[("status", "duplicate")], |n| n == 2.0).await;
-    assert!(worker.process.output().contains("defaults to $.id"), "{}", worker.process.output());
-    let moved = worker.admin("/admin/inbox/requeue", json!({ "code": "key_conflict" })).await;
+    worker.wait_metric("queuebox_inbox_messages_total", &[("status", "duplicate")], |n| n == 3.0).await;
+    let moved = worker.admin("/admin/inbox/requeue", json!({ "code": "doubtful_repeat" })).await;
     assert_eq!(moved.json()["moved"], 1, "{moved:?}");
     world.receiver.wait_for(2, PATIENCE).await;
     let requests = world.receiver.requests();
     let paid = requests.iter().find(|request| request.json()["status"] == "paid").unwrap();
     assert!(paid.header("x-idempotency-key").starts_with("7:sha256:"));
     assert_eq!(paid.header("x-queuebox-body-digest"), "");
+    world.finish().await;
+}
+
+/// Without a key, and with the key of another sender.
+async fn other_messages_with_equal_bodies_arrive_in_order_on_mysql(kind: BrokerKind) {
+    let line = Broker::shared(kind).await.line().await;
+    let source = json!({ "aggregateIdPath": "$.order" });
+    let world = World::on(Kind::Mysql).await.source("events", line.as_source()).source("events", source);
+    let statuses = ["open", "held", "open", "open", "paid", "paid", "closed"];
+    let mut messages = statuses.map(|status| Message::new(json!({ "order": 7, "status": status }).to_string()));
+    for (place, sender) in [(4, "north"), (5, "south")] {
+        messages[place] = messages[place].clone().header("x-source", sender).header("x-idempotency-key", "42");
+    }
+    line.publish(&messages).await;
+    world.start().await;
+    let requests = world.receiver.wait_for(statuses.len(), PATIENCE).await;
+    assert_eq!(Vec::from_iter(requests.iter().map(|request| request.json()["status"].clone())), statuses);
     world.finish().await;
 }
 
@@ -93,7 +106,8 @@ async fn no_key_path_leaves_the_id_in_the_body_alone_on_mysql(kind: BrokerKind) 
 }
 
 on_every_broker!(
-    events_with_the_same_default_key_are_both_kept_on_mysql,
+    events_with_the_same_key_are_both_kept_on_mysql,
+    other_messages_with_equal_bodies_arrive_in_order_on_mysql,
     no_key_path_leaves_the_id_in_the_body_alone_on_mysql
 );
 

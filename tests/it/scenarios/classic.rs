@@ -107,14 +107,20 @@ async fn classic_file_runs(kind: Kind) {
 
 on_postgres!(classic_file_runs);
 
-/// A file without `database` uses SQLite in `./queuebox.db`.
+/// A file without `database` uses SQLite in `./queuebox.db`. Where that would vanish, the advised line lets a worker start.
 #[tokio::test]
 async fn classic_file_without_a_database() {
-    let folder = tempfile::Builder::new().prefix("queuebox-classic-").tempdir().unwrap();
+    let folder = tempfile::Builder::new().prefix("queuebox-classic-").tempdir_in("/dev/shm").unwrap();
     let (receiver, port) = (Recorder::start().await, testkit::free_port());
     let path = folder.path().join("queuebox.yml");
-    std::fs::write(&path, file(port, "", &format!("http://127.0.0.1:{}", receiver.port()))).unwrap();
-    let worker = start(&["run", "--config", path.to_str().unwrap()], folder.path(), port, port);
+    let run = |database: &str| {
+        std::fs::write(&path, file(port, database, &format!("http://127.0.0.1:{}", receiver.port()))).unwrap();
+        start(&["run", "--config", path.to_str().unwrap()], folder.path(), port, port)
+    };
+    let refused = run("").process;
+    assert_eq!(refused.wait(PATIENCE).await.code(), Some(1));
+    refused.wait_output("queuebox.db}}", PATIENCE).await;
+    let worker = run(refused.output().split_once("may be lost, set ").unwrap().1.lines().next().unwrap());
     worker.ready().await;
     let db = Db::sqlite(&folder.path().join("queuebox.db")).await;
     carries(&worker, &db, &receiver, 1).await;

@@ -183,9 +183,20 @@ async fn a_refusal_is_only_counted_without_auth_or_when_the_source_says_so_on_po
 }
 
 #[tokio::test]
+async fn a_transform_without_a_result_refuses_its_webhook_on_sqlite() {
+    let transform = json!({ "expression": "data.object", "timeout": "10s" });
+    let world = verified(Kind::Sqlite, json!({ "transform": transform, "http": { "keepRefused": true } })).await;
+    let worker = world.start().await;
+    assert_eq!(post(&worker, r#"{"id":1,"related_object":"re_4711"}"#).await, 422);
+    let row = world.db.row("SELECT * FROM inbox").await;
+    assert!(text(&row, "last_error").contains("has no result") && row.to_string().contains("re_4711"), "{row:#}");
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_source_with_a_transform_counts_and_names_a_refusal_without_keeping_it_on_sqlite() {
     let transform = json!({ "expression": "{'total': $number(total)}", "timeout": "10s" });
-    let world = verified(Kind::Sqlite, json!({ "transform": transform })).await;
+    let world = verified(Kind::Sqlite, json!({ "transform": transform, "http": { "keepRefused": false } })).await;
     let worker = world.start().await;
     assert_eq!(post(&worker, r#"{"card":"4242"}"#).await, 400);
     assert_eq!(post(&worker, r#"{"id":1,"total":"many","card":"4242"}"#).await, 422);

@@ -15,20 +15,16 @@ fn key_of_the_guide(page: &str) -> Value {
     serde_saphyr::from_str(guide.lines().find(|line| line.starts_with("  idempotencyKeyPath:")).unwrap()).unwrap()
 }
 
-/// What the reference advises for events without an id.
-fn key_of_the_reference(broker: &str) -> Value {
-    let (_, section) =
-        include_str!("../../../docs/reference/messages.md").split_once("### Messages from QueueBox").unwrap();
-    let (yaml, _) = section.split_once("```yaml\n").unwrap().1.split_once("```").unwrap();
-    serde_saphyr::from_str(&yaml.replace("\nsqs:", &format!("\n{broker}:"))).unwrap()
-}
-
-/// Sends a message through the broker and back, with each advice. `world` has the Destination `out` and the Source `in`.
-async fn is_stored_once(world: World, page: &str, broker: &str) {
+/// Sends a message through the broker and back, with and without a key in its body. `world` has the Destination `out` and
+/// the Source `in`.
+async fn is_stored_once(world: World, page: &str) {
     let mut world = world.routes(&[("**", &["out"])]).source("in", json!({ "consumption": "pull" }));
-    for (rows, key, payload) in
-        [(1, key_of_the_guide(page), r#"{"eventId":"e-1"}"#), (2, key_of_the_reference(broker), "{}")]
-    {
+    for (rows, key, payload) in [
+        (1, key_of_the_guide(page), r#"{"eventId":"e-1"}"#),
+        (2, key_of_the_guide(page), "{}"),
+        (3, json!({ "idempotencyKeyPath": [] }), "{}"),
+        (4, json!({ "idempotencyKeyPath": null, "payloadFormat": "Bytes" }), "{}"),
+    ] {
         world = world.source("in", key);
         let worker = world.start().await;
         let id = world.db.insert(OutboxRow::new("order.paid", 0).payload(payload)).await;
@@ -47,8 +43,7 @@ async fn message_that_is_sent_twice_is_stored_once(kind: BrokerKind) {
     let line = Broker::shared(kind).await.line().await;
     let world =
         World::on(Kind::Postgres).await.destination("out", line.as_destination()).source("in", line.as_source());
-    let name = format!("{kind:?}").to_lowercase();
-    is_stored_once(world, &name, &name).await;
+    is_stored_once(world, &format!("{kind:?}").to_lowercase()).await;
 }
 
 on_every_broker!(message_that_is_sent_twice_is_stored_once);
@@ -67,21 +62,7 @@ async fn through_sqs() -> World {
 
 #[tokio::test]
 async fn message_that_is_sent_twice_to_a_standard_queue_is_stored_once() {
-    is_stored_once(through_sqs().await, "aws", "sqs").await;
-}
-
-#[tokio::test]
-async fn retry_without_a_key_gets_a_warning() {
-    let world = through_sqs().await.routes(&[("**", &["out"])]);
-    let world = world.source("in", json!({ "sqs": {}, "consumption": "pull", "idempotencyKeyPath": [] }));
-    let worker = world.start().await;
-    world.db.insert(OutboxRow::new("order.paid", 1)).await;
-    world.db.wait_states("inbox", &[("pending", 1)]).await;
-    world.db.wait_states("outbox", &[("sent", 1)]).await;
-    assert!(!worker.process.output().contains("may be stored twice"));
-    world.db.execute("UPDATE outbox SET state = 'pending', attempt = 1").await;
-    worker.process.wait_output("attributeHeaders.idempotencyKey to x-message-id", PATIENCE).await;
-    world.finish().await;
+    is_stored_once(through_sqs().await, "aws").await;
 }
 
 #[tokio::test]
@@ -89,5 +70,5 @@ async fn message_that_is_sent_twice_to_pubsub_is_stored_once() {
     let pubsub = testkit::pubsub().await;
     let destination = json!({ "pubsub": { "topic": pubsub.topic, "endpoint": pubsub.url() } });
     let world = World::on(Kind::Postgres).await.destination("out", destination);
-    is_stored_once(world.source("in", super::pubsub::source(&pubsub)), "google-cloud", "pubsub").await;
+    is_stored_once(world.source("in", super::pubsub::source(&pubsub)), "google-cloud").await;
 }

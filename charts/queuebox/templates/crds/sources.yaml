@@ -1564,7 +1564,8 @@ spec:
                   keepRefused:
                     description: |-
                       Keeps a verified webhook that the Source refuses as a dead letter, with its body before the transform. Needs
-                      auth. Default true with auth, but false with a transform, which may be there to remove personal data.
+                      auth. Required if the Source also has a transform, which may be there to remove personal data. Otherwise
+                      default true with auth.
                     type: boolean
                   path:
                     description: >-
@@ -1634,8 +1635,8 @@ spec:
                 type: string
               idempotencyKeyPath:
                 description: |-
-                  JSONPath of the idempotency key in the body, or a list of them. Default $.id for brokers, where an empty list
-                  selects the id of the broker.
+                  JSONPath of the idempotency key in the body, or a list of them. Required unless another field names the key.
+                  For brokers, an empty list selects the id of the message.
                 x-kubernetes-preserve-unknown-fields: true
               ignoreIdempotencyKeyHeader:
                 description: "For brokers: does not take the idempotency key from the header x-idempotency-key. Default false."
@@ -1699,7 +1700,8 @@ spec:
                   idempotencyKeyFallback:
                     description: |-
                       Idempotency key of messages that have none: Digest (SHA-256 of the body) or Position (topic, partition and
-                      offset). Default Digest, or Position if idempotencyKeyPath is an empty list.
+                      offset). If you set Digest, a second message with the same body is a doubtful repeat. By default it is passed
+                      on, and the key is the digest, or the position if idempotencyKeyPath is an empty list.
                     enum:
                     - Digest
                     - Position
@@ -2202,7 +2204,8 @@ spec:
                   idempotencyKeyFallback:
                     description: |-
                       Idempotency key of messages that have none: Digest (SHA-256 of the body) or Position (stream and sequence).
-                      Default Digest, or Position if idempotencyKeyPath is an empty list.
+                      If you set Digest, a second message with the same body is a doubtful repeat. By default it is passed on, and the
+                      key is the digest, or the position if idempotencyKeyPath is an empty list.
                     enum:
                     - Digest
                     - Position
@@ -2567,9 +2570,9 @@ spec:
                       }}. Default false.
                     type: boolean
                   idempotencyKeyFallback:
-                    description: >-
-                      Idempotency key of messages that have none. RabbitMQ supports only Digest, the
-                      SHA-256 of the body.
+                    description: |-
+                      Idempotency key of messages that have none. RabbitMQ supports only Digest, the SHA-256 of the body. If you
+                      set it, a second message with the same body is a doubtful repeat. By default it is passed on.
                     enum:
                     - Digest
                     - Position
@@ -2626,6 +2629,11 @@ spec:
                     - One
                     - All
                     type: string
+                  stream:
+                    description: |-
+                      States that the queue is a stream, of which each Source gets all messages. Required if two Sources read it. The
+                      Source then reads no other kind of queue, and declareQueue creates a stream. Default false.
+                    type: boolean
                   tls:
                     description: Private CA and client certificate.
                     x-kubernetes-validations:

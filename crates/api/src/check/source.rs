@@ -6,7 +6,7 @@ use queuebox_core::{
     filter::{Filter, Rule, Test},
     message::Consumption,
     pattern::Pattern,
-    settings::{BodyMode, IntakeSettings, KeyFallback, PayloadFormat, Readers},
+    settings::{IntakeSettings, KeyFallback, PayloadFormat, Readers},
     template::{Placeholder, Template, Vocabulary},
 };
 
@@ -69,9 +69,6 @@ pub(super) fn check(checker: &Checker<'_>) -> Draft {
             paused: spec.paused.unwrap_or(false),
             settings: IntakeSettings {
                 consumption,
-                has_default_key_path: spec.connector.http.is_none()
-                    && spec.idempotency_key_path.is_none()
-                    && attributes.settings.body_mode != BodyMode::Bytes,
                 repeat_rule,
                 aggregate_id_prefix: spec.aggregate_id_prefix.clone().unwrap_or_default(),
                 initial_delay,
@@ -151,8 +148,10 @@ impl<'s> Attributes<'s> {
     }
 
     /// Kafka has no other id of a record than its position, and NATS none unless the sender sets one.
-    pub fn default_key_fallback(&self) -> KeyFallback {
-        if self.uses_broker_id { KeyFallback::Position } else { KeyFallback::Digest }
+    pub fn use_key_fallback(&mut self, given: Option<KeyFallback>) {
+        let default = if self.uses_broker_id { KeyFallback::Position } else { KeyFallback::Digest };
+        self.settings.key_fallback = given.unwrap_or(default);
+        self.settings.withholds_equal_bodies = given == Some(KeyFallback::Digest);
     }
 
     /// One worker reads a Source whose manifest says where the aggregate id is.
@@ -165,7 +164,7 @@ impl<'s> Attributes<'s> {
         }
     }
 
-    /// Headers under their own or new names, and `$.id` where nothing is said about the path of the key.
+    /// Reads the attributes from headers under their own or new names, and demands that the manifest names the key.
     pub fn use_broker_headers(
         &mut self,
         checker: &Checker<'_>,
@@ -188,12 +187,13 @@ impl<'s> Attributes<'s> {
         self.key_header_field =
             headers.idempotency_key.as_ref().map(|_| format!("{at}.attributeHeaders.idempotencyKey"));
         if spec.idempotency_key_path.is_none() && spec.idempotency_key_from.is_none() && !self.uses_broker_id {
-            self.idempotency_key.paths = vec!["$.id".to_owned()];
-            if spec.idempotency_key_expression.is_none() && spec.trust_idempotency_key != Some(true) {
-                checker.warning(
+            self.settings.had_default_key_path = true;
+            if spec.idempotency_key_expression.is_none() && self.key_header_field.is_none() {
+                checker.error_with_hint(
                     "spec.idempotencyKeyPath",
-                    "defaults to $.id, so a second event with the same id becomes a dead letter (set a path that differs \
-                     for every event, or [] for the id of the broker)",
+                    "required",
+                    "add \"idempotencyKeyPath: $.id\" to keep the keys of a Source that ran without it; for a new Source, \
+                     set a path whose value differs for every event, or [] for the id of the broker",
                 );
             }
         }

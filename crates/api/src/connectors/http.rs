@@ -56,7 +56,8 @@ pub struct HttpSourceSpec {
     #[schemars(length(max = 8))]
     pub handshakes: Option<Vec<HandshakeSpec>>,
     /// Keeps a verified webhook that the Source refuses as a dead letter, with its body before the transform. Needs
-    /// auth. Default true with auth, but false with a transform, which may be there to remove personal data.
+    /// auth. Required if the Source also has a transform, which may be there to remove personal data. Otherwise
+    /// default true with auth.
     pub keep_refused: Option<bool>,
     /// Status of the response to a new or filtered webhook: 200 or 202. Default 202, or 200 if the sender in auth
     /// requires it.
@@ -152,13 +153,14 @@ fn keeps_refused(checker: &Checker<'_>, spec: &HttpSourceSpec, has_transform: bo
         );
     }
     if spec.keep_refused.is_none() && spec.auth.is_some() && has_transform {
-        checker.warning(
+        checker.error_with_hint(
             "spec.http.keepRefused",
-            "refused webhooks are not kept, because the Source has a transform: set true to keep their whole bodies \
-             for a replay, or false if the transform removes data that must not reach the database",
+            "required, because the Source has a transform",
+            "add \"keepRefused: true\" to keep the whole bodies of refused webhooks for a replay, or \
+             \"keepRefused: false\" if the transform removes data that must not reach the database",
         );
     }
-    spec.auth.is_some() && spec.keep_refused.unwrap_or(!has_transform)
+    spec.auth.is_some() && spec.keep_refused.unwrap_or(true)
 }
 
 /// Whether `origins` reads the key only where its sender guarantees one.

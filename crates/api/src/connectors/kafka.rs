@@ -164,7 +164,8 @@ pub struct KafkaSourceSpec {
     /// Names of the headers that contain idempotency key, aggregate ID and event type.
     pub attribute_headers: Option<AttributeHeadersSpec>,
     /// Idempotency key of messages that have none: Digest (SHA-256 of the body) or Position (topic, partition and
-    /// offset). Default Digest, or Position if idempotencyKeyPath is an empty list.
+    /// offset). If you set Digest, a second message with the same body is a doubtful repeat. By default it is passed
+    /// on, and the key is the digest, or the position if idempotencyKeyPath is an empty list.
     pub idempotency_key_fallback: Option<KeyFallback>,
 }
 
@@ -194,7 +195,7 @@ impl SourceDefinition for KafkaSource {
                 checker.error(&format!("{at}.topics[{index}]"), format!("duplicate value {topic:?}"));
             }
         }
-        source.settings.key_fallback = spec.idempotency_key_fallback.unwrap_or(source.default_key_fallback());
+        source.use_key_fallback(spec.idempotency_key_fallback);
         source.settings.idempotency_from_record_key = spec.idempotency_from_record_key.unwrap_or(false);
         Some(Self {
             cluster: check_cluster(

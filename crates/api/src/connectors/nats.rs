@@ -173,7 +173,8 @@ pub struct NatsSourceSpec {
     /// Names of the headers that contain idempotency key, aggregate ID and event type.
     pub attribute_headers: Option<AttributeHeadersSpec>,
     /// Idempotency key of messages that have none: Digest (SHA-256 of the body) or Position (stream and sequence).
-    /// Default Digest, or Position if idempotencyKeyPath is an empty list.
+    /// If you set Digest, a second message with the same body is a doubtful repeat. By default it is passed on, and the
+    /// key is the digest, or the position if idempotencyKeyPath is an empty list.
     pub idempotency_key_fallback: Option<KeyFallback>,
 }
 
@@ -201,7 +202,7 @@ impl SourceDefinition for NatsSource {
                 );
             }
         }
-        source.settings.key_fallback = spec.idempotency_key_fallback.unwrap_or(source.default_key_fallback());
+        source.use_key_fallback(spec.idempotency_key_fallback);
         Some(Self {
             connection: check_servers(
                 checker,

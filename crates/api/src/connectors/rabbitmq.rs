@@ -170,13 +170,17 @@ pub struct RabbitMqSourceSpec {
     pub readers: Option<Readers>,
     /// Creates the queue as a durable one if it does not exist. Default false.
     pub declare_queue: Option<bool>,
+    /// States that the queue is a stream, of which each Source gets all messages. Required if two Sources read it. The
+    /// Source then reads no other kind of queue, and declareQueue creates a stream. Default false.
+    pub stream: Option<bool>,
     /// Private CA and client certificate.
     pub tls: Option<TlsSpec>,
     /// States that messages contain an event type, so that topic can use {{ eventType }}. Default false.
     pub event_type_from_header: Option<bool>,
     /// Names of the headers that contain idempotency key, aggregate ID and event type.
     pub attribute_headers: Option<AttributeHeadersSpec>,
-    /// Idempotency key of messages that have none. RabbitMQ supports only Digest, the SHA-256 of the body.
+    /// Idempotency key of messages that have none. RabbitMQ supports only Digest, the SHA-256 of the body. If you
+    /// set it, a second message with the same body is a doubtful repeat. By default it is passed on.
     pub idempotency_key_fallback: Option<KeyFallback>,
 }
 
@@ -196,6 +200,7 @@ impl SourceDefinition for RabbitMqSource {
         if spec.idempotency_key_fallback == Some(KeyFallback::Position) {
             checker.error(&format!("{at}.idempotencyKeyFallback"), "RabbitMQ messages have no position; use Digest");
         }
+        source.settings.withholds_equal_bodies = spec.idempotency_key_fallback.is_some();
         let login = check_login(
             checker,
             at,
@@ -215,6 +220,7 @@ impl SourceDefinition for RabbitMqSource {
                 readers: spec.readers.unwrap_or(source.default_readers(spec.attribute_headers.as_ref())),
                 prefetch: spec.prefetch_count.and_then(|count| u16::try_from(count).ok()).unwrap_or(10),
                 declare_queue: spec.declare_queue.unwrap_or(false),
+                is_stream: spec.stream.unwrap_or(false),
             },
         })
     }

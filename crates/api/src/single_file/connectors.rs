@@ -26,6 +26,12 @@ impl Reading<'_> {
         if kind == "kafka" {
             child(&mut spec, "kafka").entry("idempotencyFromRecordKey").or_insert(json!(true));
         }
+        if kind != "http" {
+            key_as_in_the_original(&mut spec, kind);
+        } else if spec.contains_key("transform") && child(&mut spec, kind).contains_key("auth") {
+            // The original QueueBox stores no body that its transform has not seen.
+            child(&mut spec, kind).entry("keepRefused").or_insert(json!(false));
+        }
         self.add(Kind::Source, name, spec);
     }
 
@@ -188,5 +194,17 @@ impl Reading<'_> {
         };
         let has_login = Url::parse(text).map_or(true, |url| !url.username().is_empty() || url.password().is_some());
         Some(if has_login { ("urlFrom", self.secret(path, text)) } else { ("url", json!(text)) })
+    }
+}
+
+/// A broker's source of the original QueueBox takes `$.id` unless it has another path. Of messages without a key, it
+/// passes on only one for each body.
+fn key_as_in_the_original(spec: &mut Map<String, Value>, kind: &str) {
+    if spec.contains_key("idempotencyKeyFrom") || spec.get("payloadFormat").is_some_and(|format| format == "Bytes") {
+        return;
+    }
+    let has_path = *spec.entry("idempotencyKeyPath").or_insert(json!("$.id")) != json!([]);
+    if has_path && matches!(kind, "kafka" | "nats" | "rabbitmq") {
+        child(spec, kind).entry("idempotencyKeyFallback").or_insert(json!("Digest"));
     }
 }

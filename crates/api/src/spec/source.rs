@@ -57,8 +57,8 @@ pub struct SourceSpec {
     /// }} for http, otherwise {{ source }}.
     #[schemars(length(min = 1, max = 16384))]
     pub topic: Option<String>,
-    /// JSONPath of the idempotency key in the body, or a list of them. Default $.id for brokers, where an empty list
-    /// selects the id of the broker.
+    /// JSONPath of the idempotency key in the body, or a list of them. Required unless another field names the key.
+    /// For brokers, an empty list selects the id of the message.
     pub idempotency_key_path: Option<OneOrMany>,
     /// JSONPath of the aggregate ID in the body, or a list of them. Messages with the same aggregate ID are handled one
     /// at a time, oldest first. With consumption pull, later ones pass a message that waits for its next attempt, unless

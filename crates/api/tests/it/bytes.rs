@@ -18,7 +18,7 @@ fn a_broker_source_has_no_default_path() {
     assert!(report.problems.is_empty(), "{report:?}");
     let source = &report.relays[0].sources[0];
     assert_eq!(source.settings.body_mode, BodyMode::Bytes);
-    assert!(source.idempotency_key.paths.is_empty() && !source.settings.has_default_key_path);
+    assert!(source.idempotency_key.paths.is_empty() && !source.settings.had_default_key_path);
 }
 
 #[test]

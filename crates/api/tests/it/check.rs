@@ -126,9 +126,10 @@ fn sources_that_are_wrong() {
     let http = "idempotencyKeyPath: $.id, topic: t";
     let case = |rest: &str| format!("{{{head}, {rest}}}");
     let http_case = |rest: &str| format!("{{{head}, {http}, {rest}}}");
-    let rabbit = |rest: &str| case(&format!("rabbitmq: {{queueName: q, url: \"amqp://mq\"{rest}}}"));
-    let kafka = |rest: &str| case(&format!("kafka: {{bootstrapServers: \"k:9092\", groupId: g, topics: [t]{rest}}}"));
-    let nats = |rest: &str| case(&format!("nats: {{servers: \"n:4222\", stream: s, durable: d{rest}}}"));
+    let broker = |rest: &str| case(&format!("idempotencyKeyPath: [], {rest}"));
+    let rabbit = |rest: &str| broker(&format!("rabbitmq: {{queueName: q, url: \"amqp://mq\"{rest}}}"));
+    let kafka = |rest: &str| broker(&format!("kafka: {{bootstrapServers: \"k:9092\", groupId: g, topics: [t]{rest}}}"));
+    let nats = |rest: &str| broker(&format!("nats: {{servers: \"n:4222\", stream: s, durable: d{rest}}}"));
     let specs: Vec<String> = vec![
         case("http: {path: /a}, idempotencyKeyPath: $.id, eventTypePath: $.type"),
         rabbit(""),
@@ -172,14 +173,14 @@ fn sources_that_are_wrong() {
         http_case(
             "http: {path: /a}, filter: {require: [{header: a}, {header: b, equals: x, in: [y]}, {header: c, matches: \"***\"}, {header: d, exists: false}]}",
         ),
-        case("rabbitmq: {queueName: q, url: \"amqp://u:canary@mq/\"}"),
-        case("rabbitmq: {queueName: q, url: \"http://mq/\", username: u, prefetchCount: 70000}"),
-        case("rabbitmq: {queueName: q, prefetchCount: -1}"),
+        broker("rabbitmq: {queueName: q, url: \"amqp://u:canary@mq/\"}"),
+        broker("rabbitmq: {queueName: q, url: \"http://mq/\", username: u, prefetchCount: 70000}"),
+        broker("rabbitmq: {queueName: q, prefetchCount: -1}"),
         rabbit(", idempotencyKeyFallback: Position"),
         kafka(", sasl: {mechanism: GSSAPI}"),
-        case("kafka: {bootstrapServers: \"k,\", groupId: g, topics: [a, a, \"b c\", \"\"]}"),
+        broker("kafka: {bootstrapServers: \"k,\", groupId: g, topics: [a, a, \"b c\", \"\"]}"),
         nats(&format!(", username: u, tokenFrom: {SECRET}")),
-        case("nats: {servers: \"nats://u:canary@n\", stream: a.b, durable: d, ackWait: 30, batchSize: 1.5}"),
+        broker("nats: {servers: \"nats://u:canary@n\", stream: a.b, durable: d, ackWait: 30, batchSize: 1.5}"),
         nats(&format!(", tls: {{certFrom: {SECRET}}}")),
     ];
     insta::assert_snapshot!("sources", said_of("Source", &specs));
@@ -244,6 +245,7 @@ fn relays_that_are_wrong() {
         "{inbox: {maxBodySize: 128MiB, basePath: inbox, storeRetryWindow: 0s, storeTimeout: 0s}}".into(),
         "{retention: {outbox: {maxAge: 0s}, inbox: {maxAge: -1d}}}".into(),
         "{retention: {outbox: {maxAge: 7d, maxCount: 5}, inbox: {maxCount: 5}}}".into(),
+        "{retention: {outbox: {deadMaxAge: 7d, deadMaxCount: 5}}}".into(),
         "{http: {port: 9090}, drainTimeout: 16m}".into(),
         "{http: {shutdownDelay: 30s}}".into(),
         "{admin: {enabled: true}}".into(),
@@ -454,7 +456,7 @@ fn defaults_are_those_of_the_contract() {
     let text = around(&[(
         "Source",
         "in",
-        "{relayRef: {name: shop}, kafka: {bootstrapServers: \"k:1\", groupId: g, topics: [t]}}",
+        "{relayRef: {name: shop}, idempotencyKeyPath: $.id, kafka: {bootstrapServers: \"k:1\", groupId: g, topics: [t]}}",
     )]);
     insta::assert_debug_snapshot!("defaults", report(&text, Target::Local).into_relay(None).unwrap());
 }

@@ -62,14 +62,18 @@ fn kafka(fields: &Value) -> [(Kind, Value); 2] {
     let source = with(json!({"bootstrapServers": "k:9092", "groupId": "g", "topics": ["t"]}));
     [
         (Kind::Destination, json!({"kafka": with(json!({"bootstrapServers": "k:9092", "topic": "t"}))})),
-        (Kind::Source, json!({"relayRef": {"name": "shop"}, "kafka": source})),
+        (Kind::Source, json!({"relayRef": {"name": "shop"}, "idempotencyKeyPath": "$.id", "kafka": source})),
     ]
 }
 
 #[test]
 fn manifests_of_a2c93e5_pass_with_warnings() {
     let mut warnings = Vec::new();
-    for (name, manifests) in old_forms() {
+    for (name, mut manifests) in old_forms() {
+        // The changelog's step for a broker's Source without a key.
+        for source in manifests.objects.iter_mut().filter(|it| it.kind == Kind::Source) {
+            source.spec.as_object_mut().unwrap().entry("idempotencyKeyPath").or_insert(json!("$.id"));
+        }
         // SQLite is only for local runs.
         let targets: &[Target] = if name == "off" { &[Target::Local] } else { &[Target::Local, Target::Cluster] };
         for target in targets {

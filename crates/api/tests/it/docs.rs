@@ -45,7 +45,7 @@ fn documented_manifests_are_valid() {
     assert!(found >= 5, "the manifests were found: {found}");
 }
 
-/// Without these fields, messages go to an unnamed local file, dead letters vanish early or tables grow without end,
+/// Without these fields, messages go to an unnamed local file, tables grow without end,
 /// and Kafka is slow for a busy key.
 #[test]
 fn every_whole_manifest_is_safe_to_copy() {

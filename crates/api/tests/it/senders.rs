@@ -130,20 +130,51 @@ fn settings_for_the_key_that_contradict_each_other_are_errors() {
 }
 
 #[test]
-fn a_source_with_a_transform_is_asked_whether_it_keeps_refused_webhooks() {
+fn a_source_with_a_transform_must_say_whether_it_keeps_refused_webhooks() {
     let auth = format!("auth: {{hmac: {{{SECRET}}}}}");
     let transform = "transform: {expression: total},";
-    for (transform, http, keeps, is_asked) in [
-        ("", auth.clone(), true, false),
-        (transform, auth.clone(), false, true),
-        (transform, format!("{auth}, keepRefused: true"), true, false),
-        (transform, format!("{auth}, keepRefused: false"), false, false),
-        (transform, String::new(), false, false),
+    let report = |transform: &str, http: &str| {
+        report_of(&format!("idempotencyKeyPath: $.id, {transform} http: {{path: /a, {http}}}"))
+    };
+    let [problem] = &report(transform, &auth).problems[..] else { panic!("the Source must be refused once") };
+    let advised: Vec<_> = problem.hint.as_deref().unwrap().split('"').skip(1).step_by(2).collect();
+    for (transform, http, keeps) in [
+        ("", auth.clone(), true),
+        (transform, format!("{auth}, {}", advised[0]), true),
+        (transform, format!("{auth}, {}", advised[1]), false),
+        (transform, String::new(), false),
     ] {
-        let fields = format!("idempotencyKeyPath: $.id, {transform} http: {{path: /a, {http}}}");
-        let report = report_of(&fields);
-        assert_eq!(report.relays[0].sources[0].settings.keeps_refused, keeps, "{fields}");
-        assert_eq!(report.warnings.iter().any(|it| it.to_string().contains("keepRefused")), is_asked, "{fields}");
+        let report = report(transform, &http);
+        assert_eq!(report.relays[0].sources[0].settings.keeps_refused, keeps, "{transform} {http}");
+        assert!(!report.warnings.iter().any(|it| it.to_string().contains("keepRefused")), "{transform} {http}");
+    }
+}
+
+#[test]
+fn a_source_of_a_broker_must_name_its_key() {
+    for connector in [
+        "nats: {servers: 'nats://mq', stream: s, durable: d",
+        "kafka: {bootstrapServers: 'mq:9092', topics: [t], groupId: g",
+        "kafka: {bootstrapServers: 'mq:9092', topics: [t], groupId: g, idempotencyFromRecordKey: true",
+        "rabbitmq: {url: 'amqp://mq', queueName: q",
+        "sqs: {queueUrl: 'https://sqs.eu-west-1.amazonaws.com/123456789012/q'",
+        "pubsub: {subscription: projects/shop-1/subscriptions/orders",
+    ] {
+        let paths = |fields: &str, more: &str| {
+            let report = report_of(&format!("{fields} {connector}{more}}}"));
+            assert!(report.problems.is_empty(), "{fields} {connector}: {:?}", report.problems);
+            report.relays[0].sources[0].idempotency_key.paths.clone()
+        };
+        for fields in ["", "trustIdempotencyKey: true,"] {
+            let problems = report_of(&format!("{fields} {connector}}}")).problems;
+            let [problem] = &problems[..] else { panic!("{connector}: {problems:?}") };
+            let advised = problem.hint.as_deref().unwrap().split('"').nth(1).unwrap();
+            assert_eq!(paths(&format!("{fields} {advised},"), ""), ["$.id"]);
+        }
+        for fields in ["idempotencyKeyPath: [],", "idempotencyKeyExpression: eventId,", "payloadFormat: Bytes,"] {
+            assert!(paths(fields, "").is_empty(), "{fields}");
+        }
+        assert!(paths("", ", attributeHeaders: {idempotencyKey: ce-id}").is_empty());
     }
 }
 

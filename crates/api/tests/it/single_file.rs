@@ -276,6 +276,25 @@ fn retention_that_the_original_leaves_off_is_off_or_gets_a_warning() {
 }
 
 #[test]
+fn both_policies_of_retention_delete_dead_letters_as_in_the_original() {
+    use queuebox_api::checked::Keep;
+    let days = |days: u64| Some(Keep::Age(std::time::Duration::from_secs(days * 86_400)));
+    let five = Some(Keep::Count(5));
+    for (limits, finished, dead) in [
+        ("policy: AGE, maxAge: 1d, maxCount: 5", days(1), days(1)),
+        ("policy: COUNT, maxAge: 1d, maxCount: 5", five, five),
+        ("policy: AGE, maxAge: 1d, deadMaxAge: 9d", days(1), days(9)),
+        ("policy: COUNT, maxCount: 5, deadMaxAge: 9d", five, days(9)),
+    ] {
+        let tables = format!("outbox: {{{limits}}}, inbox: {{policy: AGE, maxAge: 2d}}");
+        let conversion = read(&format!("retention: {{enabled: true, {tables}}}"), &[]);
+        let retention = report(&conversion).into_relay(None).unwrap().retention;
+        let kept = [retention.outbox, retention.inbox].map(|table| table.map(|it| (it.finished, it.dead)));
+        assert_eq!(kept, [Some((finished, dead)), Some((days(2), days(2)))], "{limits}");
+    }
+}
+
+#[test]
 fn the_file_is_looked_for_in_three_places() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("queuebox.yml");

@@ -86,8 +86,14 @@ mod tests {
             ("Destination", "b", "sns: {topicArn: 'arn:aws:sns:r:1:t', endpoint: 'http://127.0.0.1:1'}".to_owned()),
             ("Destination", "c", format!("kafka: {{{msk}, topic: t}}")),
             ("Destination", "d", "http: {url: 'http://127.0.0.1:1/'}".to_owned()),
-            ("Source", "e", format!("relayRef: {{name: shop}}, {sqs}")),
-            ("Source", "f", format!("relayRef: {{name: shop}}, kafka: {{{msk}, groupId: g, topics: [t]}}")),
+            ("Source", "e", format!("relayRef: {{name: shop}}, idempotencyKeyPath: $.id, {sqs}")),
+            (
+                "Source",
+                "f",
+                format!(
+                    "relayRef: {{name: shop}}, idempotencyKeyPath: $.id, kafka: {{{msk}, groupId: g, topics: [t]}}"
+                ),
+            ),
         ] {
             let head = format!("apiVersion: queuebox.io/v1alpha1\nkind: {kind}\nmetadata: {{name: {name}}}");
             manifests.add_text("m.yaml", &format!("{head}\nspec: {{{spec}}}"));

@@ -748,7 +748,9 @@ pub async fn a_stored_message_is_found_by_its_key<H: StoreHarness>() {
     }
 
     let digests = w.store.stored_digests("s", &["Ké", "ké", "Ké:sha256:01"]).await.unwrap();
-    assert!(digests.iter().all(|it| it.key == "Ké" && it.digest == "sha256:00"), "{digests:?}");
+    let mut digests: Vec<_> = digests.iter().map(|it| (it.key.as_str(), it.digest.as_str())).collect();
+    digests.sort_unstable();
+    assert_eq!(digests, [("Ké", "sha256:00"), ("Ké:sha256:01", "")]);
     w.store.erase(queuebox_core::ports::Scope::Inbox, &[first], "ada").await.unwrap();
     assert!(!stored.is_erased && w.store.stored_message("s", "Ké").await.unwrap().unwrap().is_erased);
 
@@ -778,6 +780,17 @@ pub async fn the_last_position_of_a_source_is_kept<H: StoreHarness>() {
     let other = w.other_process().await;
     assert_eq!(other.record(Record::Position { source: "a" }).await.unwrap().as_deref(), Some("7 z"));
     assert_eq!(other.record(Record::Position { source: "b" }).await.unwrap().as_deref(), Some("1 y"));
+}
+
+pub async fn the_readers_of_a_stream_are_listed<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    for (source, stream) in [("a", "orders"), ("b", "Orders"), ("c", "orders"), ("d", "orders"), ("d", "")] {
+        w.store.save_record(Record::Stream { source }, stream).await.unwrap();
+    }
+    w.store.save_record(Record::Position { source: "e" }, "orders").await.unwrap();
+    let mut readers = w.store.stream_readers("orders").await.unwrap();
+    readers.sort();
+    assert_eq!(readers, ["a", "c"]);
 }
 
 /// Of two workers that had a webhook, the one that got it first decides its place.

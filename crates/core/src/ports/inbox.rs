@@ -3,9 +3,9 @@
 use async_trait::async_trait;
 use uuid::Uuid;
 
-use super::{lanes::Fence, records::Record};
+use super::{erasure::BODY_DIGEST, lanes::Fence, records::Record};
 use crate::{
-    Fault, LaneSet,
+    Fault, LaneSet, headers,
     message::{Consumption, Forward, NewInboxRow, PushRow},
 };
 
@@ -36,13 +36,21 @@ pub struct StoredMessage {
     pub is_erased: bool,
 }
 
-/// The [digest](super::erasure::BODY_DIGEST) that a stored message has in its headers.
+/// The [digest](BODY_DIGEST) that a stored message has in its headers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredDigest {
     /// The idempotency key of the message.
     pub key: String,
-    /// The value of the header.
+    /// The value of the header. Empty if the message has none.
     pub digest: String,
+}
+
+impl StoredDigest {
+    /// Finds the digest in the JSON of a message's headers.
+    pub fn in_headers(key: String, json: &str) -> Self {
+        let headers = headers::parse(json).unwrap_or_default();
+        Self { key, digest: headers::last(&headers, BODY_DIGEST).unwrap_or_default().to_owned() }
+    }
 }
 
 /// What became of forwards.
@@ -120,13 +128,21 @@ pub trait Inbox: Send + Sync + 'static {
     /// Saves the content of a record, of at most [`RECORD_MAX`](super::records::RECORD_MAX) characters. The last call wins.
     async fn save_record(&self, record: Record<'_>, content: &str) -> Result<(), Fault>;
 
+    /// The Sources whose [`Record::Stream`] names this stream.
+    async fn stream_readers(&self, stream: &str) -> Result<Vec<String>, Fault>;
+
     /// The message that made another one a [duplicate](Admitted::Duplicate). `None` if it was deleted since.
     async fn stored_message(&self, source: &str, key: &str) -> Result<Option<StoredMessage>, Fault>;
 
-    /// The digests of the messages that have one of `keys`, of which there are at most 500. This only saves a call of
-    /// [`Inbox::stored_message`] for each true repeat, so a store may leave any out.
-    async fn stored_digests(&self, _source: &str, _keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {
-        Ok(Vec::new())
+    /// The digests of all messages that have one of `keys`, of which there are at most 500.
+    async fn stored_digests(&self, source: &str, keys: &[&str]) -> Result<Vec<StoredDigest>, Fault> {
+        let mut digests = Vec::new();
+        for &key in keys {
+            if let Some(stored) = self.stored_message(source, key).await? {
+                digests.push(StoredDigest::in_headers(key.to_owned(), &stored.headers));
+            }
+        }
+        Ok(digests)
     }
 
     /// Gives messages that were stored late their place in the order. Each idempotency key comes with the microseconds from

@@ -9,14 +9,16 @@ use crate::{filter::Filter, message::Consumption};
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct IntakeSettings {
     pub consumption: Consumption,
-    /// The key of a broker's message is read at `$.id`, because the manifest names no path. Another body with a known key
-    /// is then a failure, and not only doubtful.
-    pub has_default_key_path: bool,
+    /// The manifest of a broker's Source has no path of the key, so releases up to 0.3 may have stored its messages under
+    /// their `$.id`.
+    pub had_default_key_path: bool,
     pub repeat_rule: RepeatRule,
     /// Kafka's record key is an origin of the idempotency key, before the fallback.
     pub idempotency_from_record_key: bool,
     /// The last origin of the idempotency key of a broker's message.
     pub key_fallback: KeyFallback,
+    /// The manifest names the digest as that origin. So a message without a key is a doubtful repeat of one with its body.
+    pub withholds_equal_bodies: bool,
     /// The last origin of a webhook's idempotency key is the digest of its body, for senders that give some events no id.
     pub key_from_digest: bool,
     /// Stands before each aggregate id.

@@ -60,10 +60,59 @@ async fn eval_within(bounds: Bounds, source: &str, input: &str) -> Result<String
 }
 
 #[tokio::test]
+async fn an_expression_without_a_result_fails() {
+    let input = r#"{"data":{"empty":null,"text":"a"},"items":[{"price":1},{"price":2}],"none":[]}"#;
+    let mut passed = Vec::new();
+    for source in [
+        "nothing",
+        "data.object",
+        "data.object.id",
+        "data.empty.id",
+        "data.text.id",
+        "$.data.object",
+        "$$.nothing",
+        "$nothing",
+        "$nothing.id",
+        "items[5]",
+        "items[5].price",
+        "items[price > 9]",
+        "items.nothing",
+        "items[0].nothing",
+        "none[0]",
+        "none.id",
+        "nothing[0]",
+        "nothing.*",
+        "**.nothing",
+        "nothing.{'id': id}",
+        "items[price > 9].{'price': price}",
+        "data.text = 'b' ? data",
+        "$lookup(data, 'object')",
+        "$map(nothing, function($it) { $it })",
+        "$filter(items, function($it) { $it.price > 9 })",
+        "$merge(nothing)",
+        "$uppercase(nothing)",
+        "$string(nothing)",
+        "$number(nothing)",
+        "$eval(nothing)",
+        "nothing + 1",
+        "nothing ~> |$|{'a': 1}|",
+        "($it := data.object; $it)",
+        "()",
+    ] {
+        let result = eval(source, input).await;
+        if result != Err(NO_RESULT.to_owned()) {
+            passed.push(format!("{source}: {result:?}"));
+        }
+    }
+    assert!(passed.is_empty(), "{passed:#?}");
+}
+
+#[tokio::test]
 async fn results_are_json() {
     for (source, input, expected) in [
         ("$", r#"{"b":1.50,"a":[1e3,true,null,"é\n"]}"#, r#"{"b":1.5,"a":[1000,true,null,"é\n"]}"#),
-        ("nothing", "{}", "null"),
+        ("$exists(x) ? x : null", "{}", "null"),
+        ("x", r#"{"x":null}"#, "null"),
         ("{\"x\": nothing, \"y\": 1}", "{}", r#"{"y":1}"#),
         ("[]", "{}", "[]"),
         ("a.b", r#"{"a":[{"b":1},{"b":2}]}"#, "[1,2]"),
@@ -156,7 +205,7 @@ async fn width_of_pad_is_bounded() {
         ("$pad('x', -3, 'ab')", r#""abx""#),
         ("'x' ~> $pad(2, '#')", r##""x#""##),
         ("$map(['x', 'y'], function($v){$pad($v, 2, '.')})", r#"["x.","y."]"#),
-        ("$pad(missing, 3)", "null"),
+        ("$exists($pad(missing, 3))", "false"),
     ] {
         assert_eq!(eval(source, "{}").await.as_deref(), Ok(expected), "{source}");
     }

@@ -19,7 +19,7 @@ use crate::{
     expression::{Bounds, EvaluationError, Expression},
     ids::Ids,
     inbox::{
-        fallback_key::{fallback_key, hides_a_repeat},
+        fallback_key::{fallback_key, former_key},
         intake::{
             config::{KeyRule, Origins, SourceConfig, SourceKind},
             delivery,
@@ -48,6 +48,8 @@ pub(crate) struct Attributes {
     /// `None`: HTTP without a key.
     pub(crate) idempotency_key: Option<String>,
     pub(crate) key_origin: KeyOrigin,
+    /// The key that an earlier release gave the message, if that was another one.
+    pub(crate) former_key: Option<(String, KeyOrigin)>,
     /// Why the expression for the key gave no value.
     pub(crate) key_error: Option<EvaluationError>,
     /// The field and the error of an expression that was ended before it had a result.
@@ -65,8 +67,6 @@ pub(crate) enum KeyOrigin {
     Trusted,
     /// A header, a field or an id of the message.
     Named,
-    /// The field `$.id` of a broker message, which the manifest has not chosen.
-    DefaultPath,
     /// The position in a topic or stream. It repeats when that is created again.
     Position,
     /// The digest of the body of a broker message that has no other key.
@@ -78,6 +78,7 @@ pub(crate) struct Reader {
     /// The paths of all attributes, so that one pass over the body finds them all.
     paths: Vec<Path>,
     key_paths: Range<usize>,
+    former_key_paths: Range<usize>,
     aggregate_paths: Range<usize>,
     event_paths: Range<usize>,
     time_paths: Range<usize>,
@@ -97,14 +98,13 @@ impl Reader {
             start..paths.len()
         };
         let key_paths = add(&config.idempotency_key.paths);
+        let former_key_paths =
+            add(Path::parse("$.id").ok().filter(|_| config.settings.had_default_key_path).as_slice());
         let aggregate_paths = add(&config.aggregate_id.paths);
         let event_paths = add(&config.event_type.paths);
         let time_paths = add(config.published_at.as_ref().map_or(&[], |time| &time.paths));
         let fields = [
-            (
-                "idempotencyKeyPath",
-                !key_paths.is_empty() && !config.settings.has_default_key_path && !config.settings.key_from_digest,
-            ),
+            ("idempotencyKeyPath", !key_paths.is_empty() && !config.settings.key_from_digest),
             ("aggregateIdPath", !aggregate_paths.is_empty()),
             ("eventTypePath", !event_paths.is_empty()),
             ("scheduledAtPath", !time_paths.is_empty()),
@@ -115,7 +115,18 @@ impl Reader {
         ];
         let unmatched = Mutex::new(fields.into_iter().filter_map(|(field, is_set)| is_set.then_some(field)).collect());
         let warnings = Arc::default();
-        Self { paths, key_paths, aggregate_paths, event_paths, time_paths, warnings, unmatched, ids, observer }
+        Self {
+            paths,
+            key_paths,
+            former_key_paths,
+            aggregate_paths,
+            event_paths,
+            time_paths,
+            warnings,
+            unmatched,
+            ids,
+            observer,
+        }
     }
 
     /// A reader for messages that this one has seen. It does not count their paths, and repeats no warning.
@@ -139,6 +150,7 @@ impl Reader {
         limits: json::Limits,
     ) -> Result<Attributes, Unusable> {
         let mut found = json::values_at(&received.body, limits, &self.paths)?;
+        let default_id = found[self.former_key_paths.clone()].iter_mut().find_map(Option::take);
         let mut first = |field: &'static str, range: &Range<usize>| {
             let value = found[range.clone()].iter_mut().find_map(Option::take);
             self.report(config, field, value.is_some());
@@ -159,12 +171,7 @@ impl Reader {
             (in_header, _) => Ok(in_header),
         };
         let key_error = before_path.as_ref().err().cloned();
-        let found_key = match before_path {
-            Ok(Some(key)) => Some((key, KeyOrigin::Named)),
-            _ if config.settings.has_default_key_path => key.map(|key| (key, KeyOrigin::DefaultPath)),
-            _ => key.map(|key| (key, KeyOrigin::Named)),
-        };
-        let (idempotency_key, key_origin) = self.key(config, received, found_key);
+        let with_key = self.key(config, received, before_path.ok().flatten().or(key), default_id);
 
         let aggregate_id = match header(&config.aggregate_id).filter(|_| header_first) {
             Some(value) => Some(value),
@@ -185,39 +192,35 @@ impl Reader {
         let event_type = event_type.or(event).or_else(|| header(&config.event_type));
 
         let published_at_us = self.published_at_us(config, received, time);
-        Ok(Attributes { idempotency_key, key_origin, key_error, unfinished, aggregate_id, event_type, published_at_us })
+        Ok(Attributes { key_error, unfinished, aggregate_id, event_type, published_at_us, ..with_key })
     }
 
-    /// The key of a message and its origin. `found` is the key in its header or body.
+    /// The attributes that make the key of a message. `found` is the key in its header or body.
     fn key(
         &self,
         config: &SourceConfig,
         received: &Received,
-        found: Option<(String, KeyOrigin)>,
-    ) -> (Option<String>, KeyOrigin) {
-        let key = match config.settings.repeat_rule {
-            RepeatRule::Body => content_digest(config, received),
-            RepeatRule::Redelivery => {
-                delivery::id(config.kind, received).unwrap_or_else(|| self.ids.next().to_string())
+        found: Option<String>,
+        default_id: Option<String>,
+    ) -> Attributes {
+        let rule = config.settings.repeat_rule;
+        let (key, former) = match (rule, found) {
+            (RepeatRule::Body, _) => (Some((content_digest(config, received), KeyOrigin::Trusted)), None),
+            (RepeatRule::Redelivery, _) => {
+                let id = delivery::id(config.kind, received).unwrap_or_else(|| self.ids.next().to_string());
+                (Some((id, KeyOrigin::Trusted)), None)
             }
-            rule => match found.or_else(|| self.fallback_key(config, received)) {
-                Some((key, _)) if rule == RepeatRule::Key => key,
-                Some((key, origin)) => return (Some(key), origin),
-                None => return (None, KeyOrigin::Trusted),
-            },
+            (_, Some(key)) => (Some((key, KeyOrigin::Named)), None),
+            (_, None) => (fallback_key(config, received), former_key(config, received, default_id)),
         };
-        (Some(key), KeyOrigin::Trusted)
-    }
-
-    fn fallback_key(&self, config: &SourceConfig, received: &Received) -> Option<(String, KeyOrigin)> {
-        if hides_a_repeat(config, received) && self.warnings.may("fallbackKey") {
-            tracing::warn!(
-                source = config.name,
-                "a retried message has no idempotency key, so it may be stored twice; set idempotencyKeyPath to a field \
-                 that it has, or attributeHeaders.idempotencyKey to x-message-id"
-            );
+        let by_rule = |(key, origin)| (key, if rule == RepeatRule::Key { KeyOrigin::Trusted } else { origin });
+        let (idempotency_key, origin) = key.map(by_rule).unzip();
+        Attributes {
+            idempotency_key,
+            key_origin: origin.unwrap_or_default(),
+            former_key: former.map(by_rule),
+            ..Attributes::default()
         }
-        fallback_key(config, received)
     }
 
     /// Reports whether a field of the manifest has found a value, until it has found its first one.
@@ -232,16 +235,10 @@ impl Reader {
 
     /// The attributes of a message whose body cannot be used: headers and the broker's own values only.
     pub(crate) fn without_body(&self, config: &SourceConfig, received: &Received) -> Attributes {
-        let in_header = header(received, &config.idempotency_key).map(|key| (key, KeyOrigin::Named));
-        let (idempotency_key, key_origin) = self.key(config, received, in_header);
         Attributes {
-            idempotency_key,
-            key_origin,
-            key_error: None,
-            unfinished: None,
             aggregate_id: whole_aggregate_id(config, received, None),
             event_type: header(received, &config.event_type),
-            published_at_us: None,
+            ..self.key(config, received, header(received, &config.idempotency_key), None)
         }
     }
 

@@ -82,6 +82,7 @@ pub struct FakeInbox {
     pub reset_topic: Mutex<Option<String>>,
     /// Every position that was saved, whatever its source.
     pub positions: Mutex<Vec<String>>,
+    takeovers: Mutex<Vec<String>>,
     started: Mutex<Option<Instant>>,
 }
 
@@ -172,6 +173,13 @@ pub fn push_row(key: &str) -> NewInboxRow {
     }
 }
 
+impl FakeInbox {
+    /// A test has one record besides that of a takeover.
+    fn saved(&self, record: Record<'_>) -> std::sync::MutexGuard<'_, Vec<String>> {
+        lock(if matches!(record, Record::Takeover { .. }) { &self.takeovers } else { &self.positions })
+    }
+}
+
 #[async_trait]
 impl Inbox for FakeInbox {
     async fn admit_together(&self, batch: &[NewInboxRow]) -> Result<Vec<Admitted>, Fault> {
@@ -182,12 +190,16 @@ impl Inbox for FakeInbox {
         lock(&self.on_admit).as_ref().map_or(Ok(()), |hook| hook(&[]))
     }
 
-    async fn record(&self, _: Record<'_>) -> Result<Option<String>, Fault> {
-        Ok(lock(&self.positions).last().cloned())
+    async fn record(&self, record: Record<'_>) -> Result<Option<String>, Fault> {
+        Ok(self.saved(record).last().cloned())
     }
 
-    async fn save_record(&self, _: Record<'_>, position: &str) -> Result<(), Fault> {
-        lock(&self.positions).push(position.to_owned());
+    async fn stream_readers(&self, _: &str) -> Result<Vec<String>, Fault> {
+        unreachable!("no source of these tests reads a stream")
+    }
+
+    async fn save_record(&self, record: Record<'_>, content: &str) -> Result<(), Fault> {
+        self.saved(record).push(content.to_owned());
         Ok(())
     }
 

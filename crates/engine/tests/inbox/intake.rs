@@ -39,13 +39,15 @@ pub fn source(kind: SourceKind) -> SourceConfig {
     };
     SourceConfig {
         name: "orders".into(),
+        sources_of_relay: Vec::new(),
         kind,
         settings: IntakeSettings {
             consumption: Consumption::Push,
-            has_default_key_path: false,
+            had_default_key_path: false,
             repeat_rule: RepeatRule::Key,
             idempotency_from_record_key: false,
             key_fallback: KeyFallback::Digest,
+            withholds_equal_bodies: false,
             key_from_digest: false,
             keeps_invalid_elements: false,
             keeps_refused: false,

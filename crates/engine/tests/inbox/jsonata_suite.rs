@@ -6,7 +6,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use bytes::Bytes;
-use queuebox_engine::expression::{Bounds, Expression, Variables};
+use queuebox_engine::expression::{Bounds, Expression, NO_RESULT, Variables};
 use serde_json::Value;
 
 /// Numbers as doubles, as JSONata sees them.
@@ -55,7 +55,8 @@ async fn verdict(folder: &Path, group: &Path, case: &Value) -> Result<(), String
     let outcome = evaluate(&expression, &input, case).await;
     let expects_error = case.get("code").is_some() || case.get("error").is_some();
     match outcome {
-        Err(_) if expects_error => Ok(()),
+        Err(error) if error == NO_RESULT && case.get("result").is_none() && !expects_error => Ok(()),
+        Err(error) if expects_error && error != NO_RESULT => Ok(()),
         Err(error) => Err(format!("`{expression}` fails: {error}")),
         Ok(value) if expects_error => Err(format!("`{expression}` gives {value} and should fail")),
         Ok(value) => {

@@ -20,39 +20,36 @@ use crate::{
 const CREATED: &str = r#"{"id":7,"status":"created","total":1.50}"#;
 const PAID: &str = r#"{"id":7,"status":"paid","total":1.50}"#;
 
-fn by_default(transform: Option<&str>) -> World {
+fn by_id(transform: Option<&str>) -> World {
     let transform = transform.map(|source| Transform {
         expression: Expression::compile(source).unwrap(),
         bounds: Bounds { timeout: std::time::Duration::from_secs(60), ..Bounds::default() },
         on_error: OnError::Fail,
     });
-    world(with(comparing(SourceKind::Kafka), |it| {
-        it.settings.has_default_key_path = true;
-        it.transform = transform;
-    }))
+    world(with(comparing(SourceKind::Kafka), |it| it.transform = transform))
 }
 
-fn comparing(kind: SourceKind) -> SourceConfig {
+pub fn comparing(kind: SourceKind) -> SourceConfig {
     with(source(kind), |it| it.settings.repeat_rule = RepeatRule::KeyAndBody)
 }
 
 /// `pending`, or the code of each dead letter.
-fn codes(world: &World) -> Vec<String> {
+pub fn codes(world: &World) -> Vec<String> {
     let code = |error: String| error.split(':').next().unwrap().to_owned();
     world.inbox.rows().into_iter().map(|stored| stored.row.dead.map_or("pending".to_owned(), code)).collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn another_body_is_one_dead_letter_however_often_it_comes() {
-    let world = by_default(None);
+    let world = by_id(None);
     let answers = world.intake.admit([CREATED, PAID, PAID, CREATED].map(message).to_vec()).await;
     let rows = world.inbox.rows();
     let stored = |index: usize| Admission::Stored(rows[index].row.id);
-    assert_eq!(answers, [stored(0), stored(1), Admission::Duplicate, Admission::Duplicate]);
+    assert_eq!(answers, [stored(0), Admission::Duplicate, Admission::Duplicate, Admission::Duplicate]);
     for again in [PAID, CREATED, r#"{"total": 1.5, "status": "created", "id": 7}"#] {
         assert_eq!(world.admit(message(again)).await, Admission::Duplicate, "{again}");
     }
-    assert_eq!(codes(&world), ["pending", "key_conflict"]);
+    assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
     assert_eq!((rows[1].state, &rows[1].row.payload[..]), (State::Dead, PAID.as_bytes()));
     assert!(rows[1].row.idempotency_key.starts_with("7:sha256:"));
     assert!(rows[1].row.dead.as_ref().unwrap().contains(&rows[0].row.id.to_string()));
@@ -63,7 +60,7 @@ async fn another_body_with_a_chosen_key_is_a_duplicate_to_its_sender_and_kept() 
     let chosen = world(comparing(SourceKind::Kafka));
     chosen.admit(message(CREATED)).await;
     assert_eq!(chosen.admit(message(PAID)).await, Admission::Duplicate);
-    let world = by_default(None);
+    let world = by_id(None);
     let headers = [("x-idempotency-key", "k"), ("X-QueueBox-Body-Digest", "sha256:forwarded")];
     world.admit(with_headers(CREATED, &headers)).await;
     assert_eq!(world.admit(with_headers(PAID, &headers)).await, Admission::Duplicate);
@@ -99,7 +96,7 @@ async fn a_queue_shows_a_redelivery_by_its_flag_and_headers() {
         (again("c"), 5),
     ] {
         world.admit(received).await;
-        assert_eq!(world.inbox.rows().len(), rows);
+        assert_eq!(codes(&world), vec!["pending"; rows]);
     }
 }
 
@@ -112,18 +109,18 @@ async fn a_position_of_a_topic_that_was_created_again_is_no_redelivery() {
                 .admit(Received { position: Some("t/0/0".into()), published_at_us: Some(time), ..message("{}") })
                 .await;
         }
-        assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
+        assert_eq!(codes(&world), ["pending", "pending"]);
     }
 }
 
 #[tokio::test]
 async fn bodies_are_compared_as_they_were_before_a_transform() {
     for (transform, second) in [
-        (r#"{"row": $messageId}"#, "key_conflict"),
-        (r#"{"id": id}"#, "key_conflict"),
+        (r#"{"row": $messageId}"#, "doubtful_repeat"),
+        (r#"{"id": id}"#, "doubtful_repeat"),
         (r#"status = "paid" ? $error("no") : $"#, "rejected"),
     ] {
-        let world = by_default(Some(transform));
+        let world = by_id(Some(transform));
         for body in [CREATED, PAID, CREATED, PAID] {
             world.admit(message(body)).await;
         }
@@ -133,7 +130,7 @@ async fn bodies_are_compared_as_they_were_before_a_transform() {
 
 #[tokio::test(start_paused = true)]
 async fn a_payload_that_was_emptied_or_has_no_digest_loses_nothing() {
-    let first = by_default(None);
+    let first = by_id(None);
     first.admit(message(CREATED)).await;
     let with_digest = first.inbox.only_row().row.headers;
     for (payload, headers, expected) in [
@@ -142,7 +139,7 @@ async fn a_payload_that_was_emptied_or_has_no_digest_loses_nothing() {
         // Nothing says any more which of the two it was.
         ("{}", "{}", 3),
     ] {
-        let world = by_default(None);
+        let world = by_id(None);
         world.inbox.insert(NewInboxRow { payload: payload.into(), headers: headers.into(), ..push_row("7") });
         world.intake.admit([CREATED, PAID].map(message).to_vec()).await;
         assert_eq!(world.inbox.rows().len(), expected, "{payload} {headers}");
@@ -165,19 +162,31 @@ async fn bytes_are_said_to_differ_only_if_the_stored_row_has_a_digest() {
 
 #[tokio::test(start_paused = true)]
 async fn long_keys_and_long_numbers_conflict_too() {
-    let world = by_default(None);
+    let world = by_id(None);
     for number in ["12345678901234567890", "12345678901234567891"] {
         world.admit(message(format!(r#"{{"id":"{}","n":{number}}}"#, "k".repeat(255)))).await;
     }
-    assert_eq!(codes(&world), ["pending", "key_conflict"]);
+    assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
+    assert!(world.inbox.keys()[1].len() <= 255);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_key_conflicts_with_an_event_type_and_a_query() {
+    let world = world(comparing(SourceKind::Http));
+    let key = "k".repeat(100);
+    for body in [CREATED, PAID, PAID] {
+        let headers = [("x-idempotency-key", key.as_str()), ("x-event-type", "t"), ("x-received-query", "a=1")];
+        world.admit(with_headers(body, &headers)).await;
+    }
+    assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
     assert!(world.inbox.keys()[1].len() <= 255);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_comparison_is_tried_again() {
-    let world = by_default(None);
+    let world = by_id(None);
     world.admit(message(CREATED)).await;
     *world.inbox.lookup_fault.lock().unwrap() = Some(Fault::transient("lost", "the connection was lost"));
-    assert!(matches!(world.admit(message(PAID)).await, Admission::Stored(_)));
-    assert_eq!(codes(&world), ["pending", "key_conflict"]);
+    assert_eq!(world.admit(message(PAID)).await, Admission::Duplicate);
+    assert_eq!(codes(&world), ["pending", "doubtful_repeat"]);
 }

@@ -10,6 +10,7 @@ mod intake;
 mod jsonata_suite;
 mod key_conflict;
 mod late_webhooks;
+mod other_messages;
 mod outages;
 mod poison;
 mod properties;

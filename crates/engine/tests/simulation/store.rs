@@ -430,6 +430,10 @@ impl Inbox for Line {
         Ok(self.database.lock().positions.get(&record.scope("inbox")).cloned())
     }
 
+    async fn stream_readers(&self, _: &str) -> Result<Vec<String>, Fault> {
+        unreachable!("no source of these tests reads a stream")
+    }
+
     async fn save_record(&self, record: Record<'_>, position: &str) -> Result<(), Fault> {
         assert!(position.len() <= 255, "{position}");
         self.database.lock().positions.insert(record.scope("inbox"), position.to_owned());

@@ -53,7 +53,9 @@ async fn deprecated_fields_reach_the_workers_and_are_a_warning() {
     kafka["topics"] = json!(["payments"]);
     kafka["idempotencyKeyFallback"] = json!("position");
     world.apply("Destination", "out", destination).await;
-    world.apply("Source", "in", json!({"relayRef": {"name": "shop"}, "kafka": kafka})).await;
+    world
+        .apply("Source", "in", json!({"relayRef": {"name": "shop"}, "idempotencyKeyPath": "$.id", "kafka": kafka}))
+        .await;
     let relay = json!({"capture": {"mode": "Polling"}, "pod": {"resources": {"requests": {"cpu": 0.5}}}});
     world.apply("Relay", "shop", shop_relay(relay)).await;
     let common = plan::worker_pod(r#"{"resources": {"limits": {"cpu": 1.5}}}"#).unwrap();

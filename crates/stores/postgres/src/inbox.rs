@@ -72,7 +72,8 @@ SELECT i.{i.id}, i.{i.payload}::text, i.{i.headers}::text, i.{i.last_error}::tex
 
 /// The subquery makes one lookup in the unique index for each key, whatever the statistics say.
 const STORED_DIGESTS: &str = "
-SELECT k.key, (SELECT i.{i.headers}::jsonb ->> $3::text FROM {inbox} i WHERE i.{i.source} = $1 AND i.{i.idempotency_key} = k.key)
+SELECT k.key, (SELECT COALESCE(i.{i.headers}::jsonb ->> $3::text, '')
+                 FROM {inbox} i WHERE i.{i.source} = $1 AND i.{i.idempotency_key} = k.key)
   FROM unnest($2::text[]) AS k(key)";
 
 /// Which rows that were not inserted are stored. A trigger may skip a row, and a collation may take different bytes for equal.
@@ -334,6 +335,10 @@ impl Inbox for PostgresStore {
 
     async fn record(&self, record: Record<'_>) -> Result<Option<String>, Fault> {
         queuebox_sql::records::read(self, &record.scope(self.names.inbox())).await
+    }
+
+    async fn stream_readers(&self, stream: &str) -> Result<Vec<String>, Fault> {
+        queuebox_sql::records::stream_readers(self, self.names.inbox(), stream).await
     }
 
     async fn save_record(&self, record: Record<'_>, content: &str) -> Result<(), Fault> {

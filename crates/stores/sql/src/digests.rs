@@ -1,7 +1,7 @@
 //! Reads the digests by which the intake recognizes true repeats.
 
 use queuebox_core::{
-    Fault, headers,
+    Fault,
     ports::{erasure::BODY_DIGEST, inbox::StoredDigest},
 };
 
@@ -24,7 +24,5 @@ pub async fn read<P: Portable>(store: &P, source: &str, keys: &[&str]) -> Result
     }
     let query = fill(DIGESTS, &[("digest", BODY_DIGEST), ("keys", &vec!["{?}"; keys.len()].join(", "))]);
     let rows = texts(store, &query, &[&[source], keys].concat()).await?;
-    let decode =
-        |[key, headers]: [String; 2]| Some(StoredDigest { key, digest: headers::parse(&headers).ok()?.pop()?.1 });
-    Ok(rows.into_iter().filter_map(decode).collect())
+    Ok(rows.into_iter().map(|[key, headers]| StoredDigest::in_headers(key, &headers)).collect())
 }

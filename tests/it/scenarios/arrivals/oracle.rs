@@ -36,17 +36,15 @@ fn event(sender: &Sender, sent: &Sent) -> String {
         // The body decides while such a webhook waits for the database, and when it is refused.
         Key::None if sender.protocol == Protocol::Http => sent.body.clone(),
         Key::Missing | Key::OfBroker | Key::None => format!("message {}", sent.n),
-        Key::Path | Key::Header | Key::DefaultPath | Key::PathDespiteHeader | Key::Digest => sent.body.clone(),
+        Key::Path | Key::Header | Key::PathDespiteHeader | Key::Digest => sent.body.clone(),
     }
 }
 
 /// Of the usable messages for which this is the same, exactly one is passed on without a replay.
 fn key(sender: &Sender, sent: &Sent) -> String {
-    match (sender.key, sender.protocol) {
-        (Key::Digest, _)
-        | (Key::Missing, Protocol::Broker(_))
-        | (Key::OfBroker, Protocol::Broker(BrokerKind::RabbitMq)) => sent.body.clone(),
-        (Key::Missing | Key::OfBroker | Key::None, _) => format!("message {}", sent.n),
+    match sender.key {
+        Key::Digest => sent.body.clone(),
+        Key::Missing | Key::OfBroker | Key::None => format!("message {}", sent.n),
         _ => format!("id {}", sent.id),
     }
 }
@@ -82,7 +80,7 @@ pub async fn nothing_is_doubled(world: &World, sender: &Sender) {
         let expected = match sent.content {
             Content::Usable => {
                 *passed_on.entry(key(sender, sent)).or_default() += usize::from(code.is_none());
-                code.as_ref().map(|_| if sender.key == Key::DefaultPath { "key_conflict" } else { "doubtful_repeat" })
+                code.as_ref().map(|_| "doubtful_repeat")
             }
             _ if sender.protocol == Protocol::Http => Some("refused_webhook"),
             Content::FailsTransform => Some("rejected"),

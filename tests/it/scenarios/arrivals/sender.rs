@@ -18,7 +18,6 @@ const FIRST_ID: usize = 1_000_000_000;
 pub enum Key {
     Path,
     Header,
-    DefaultPath,
     /// The path finds nothing.
     Missing,
     OfBroker,
@@ -91,7 +90,6 @@ impl Sender {
                 json!({ "http": { "idempotencyKeyHeader": "x-idempotency-key" } })
             }
             Key::Path | Key::Header => json!({}),
-            Key::DefaultPath => json!({ "idempotencyKeyPath": null }),
             Key::Missing => json!({ "idempotencyKeyPath": "$.missing" }),
             Key::OfBroker => json!({ "idempotencyKeyPath": [] }),
             Key::Trusted => json!({ "trustIdempotencyKey": true }),

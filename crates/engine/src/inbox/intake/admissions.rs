@@ -166,6 +166,18 @@ impl Admissions {
         result
     }
 
+    /// Reads the digests of the rows that have one of `keys`. A failure or a wait is reported like that of an insert.
+    pub(super) async fn stored_digests(&self, source: &str, keys: &[&str]) -> Result<HashMap<String, String>, Fault> {
+        let mut digests = HashMap::new();
+        for some in keys.chunks(self.limits.flush_rows_max) {
+            let insert = self.storing.begin();
+            let result = self.inbox.stored_digests(source, some).await;
+            insert.proven(&result);
+            digests.extend(result?.into_iter().map(|stored| (stored.key, stored.digest)));
+        }
+        Ok(digests)
+    }
+
     /// Tells whether messages are stored. Does not keep the queue open.
     pub fn storing(&self) -> Storing {
         self.storing.clone()

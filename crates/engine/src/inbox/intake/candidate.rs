@@ -3,18 +3,28 @@
 use queuebox_core::{Fault, message::NewInboxRow, ports::Admission};
 use sha2::{Digest as _, Sha256};
 
-use super::key_conflict::Evidence;
+use super::evidence::Evidence;
 
 /// A row, and what the intake knows about it between two tries.
 pub(super) struct Candidate {
     pub(super) row: NewInboxRow,
     /// `None` if a known key is enough to make the row a repeat.
     pub(super) evidence: Option<Evidence>,
+    /// Where an earlier release may have stored the message.
+    pub(super) former_keys: Vec<FormerKey>,
     /// The digest of the content of a webhook whose key is random. It stands for the key while the webhook waits.
     pub(super) content: Option<String>,
     pub(super) role: Role,
     /// The result of the last try. A failed try may have stored the row all the same.
     pub(super) outcome: Option<Admission>,
+}
+
+/// A key that an earlier release gave a message.
+#[derive(Clone)]
+pub(super) struct FormerKey {
+    pub(super) key: String,
+    /// `None` if a row with this key is the message.
+    pub(super) evidence: Option<Evidence>,
 }
 
 /// What a row stands for. That decides how it is counted.
@@ -38,6 +48,12 @@ pub(super) enum Role {
 }
 
 impl Candidate {
+    /// The row's key, and the former ones.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
+        let former = self.former_keys.iter().map(|former| former.key.as_str());
+        std::iter::once(self.row.idempotency_key.as_str()).chain(former)
+    }
+
     /// Whether the row is still to be stored.
     pub(super) fn is_open(&self) -> bool {
         matches!(self.outcome, None | Some(Admission::Failed(_)))
@@ -70,8 +86,8 @@ impl Identity {
         let mut hasher = Sha256::new();
         for Candidate { row, evidence, content, .. } in candidates {
             let key = content.as_ref().unwrap_or(&row.idempotency_key);
-            let evidence = evidence.as_ref().map(|evidence| &evidence.digest);
-            for part in [Some(key), evidence, row.event_type.as_ref(), row.aggregate_id.as_ref()] {
+            let evidence = evidence.as_ref().map(Evidence::digests);
+            for part in [Some(key), evidence.as_ref(), row.event_type.as_ref(), row.aggregate_id.as_ref()] {
                 hasher.update(part.map_or("", String::as_str));
                 hasher.update([0]);
             }

@@ -23,6 +23,8 @@ pub mod config;
 mod crashes;
 pub(crate) mod delivery;
 mod difference;
+mod evidence;
+mod final_keys;
 mod form;
 mod kept_body;
 mod key_conflict;
@@ -32,6 +34,7 @@ mod refused;
 mod replay;
 mod split;
 mod storing;
+mod streams;
 mod too_large;
 mod unpack;
 mod unstorable;
@@ -45,7 +48,7 @@ use async_trait::async_trait;
 use futures::StreamExt as _;
 use queuebox_core::{
     Fault,
-    ports::{Admission, Intake, Received, Record},
+    ports::{Admission, Intake, Received, Record, source::RemovedReader},
 };
 use tokio::{sync::Semaphore, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -63,7 +66,7 @@ use self::{
     prepare::Prepared,
     writer::{Patience, Writer},
 };
-pub(crate) use self::{key_conflict::BODY_DIGEST, prepare::render_topic};
+pub(crate) use self::{evidence::BODY_DIGEST, prepare::render_topic};
 use crate::{
     ids::Ids,
     inbox::{
@@ -242,6 +245,19 @@ impl Intake for SourceIntake {
 
     async fn save_position(&self, position: &str) -> Result<(), Fault> {
         self.parts.admissions.inbox().save_record(Record::Position { source: &self.config.name }, position).await
+    }
+
+    async fn removed_readers(&self, stream: &str) -> Result<Vec<RemovedReader>, Fault> {
+        streams::removed_readers(self.parts.admissions.inbox(), &self.config, stream).await
+    }
+
+    async fn save_stream(&self, stream: &str, replaced: Option<&str>) -> Result<(), Fault> {
+        let inbox = self.parts.admissions.inbox();
+        inbox.save_record(Record::Stream { source: &self.config.name }, stream).await?;
+        match replaced {
+            Some(source) => inbox.save_record(Record::Stream { source }, "").await,
+            None => Ok(()),
+        }
     }
 
     fn report_gap(&self, detail: &str) {

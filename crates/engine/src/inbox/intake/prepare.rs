@@ -16,11 +16,12 @@ use serde_json::{Map, Value};
 
 use super::{
     Mode, SourceIntake, body_format,
-    candidate::{Candidate, Role},
+    candidate::{Candidate, FormerKey, Role},
     cloud_event,
     config::SourceConfig,
+    evidence::{BODY_DIGEST, Evidence},
     form,
-    key_conflict::{BODY_DIGEST, Evidence},
+    key_conflict::extended,
 };
 use crate::{
     inbox::{
@@ -239,9 +240,9 @@ impl SourceIntake {
         let ids = &self.parts.ids;
         let mut headers = attributes::stored_headers(received);
         headers.retain(|(name, _)| !name.eq_ignore_ascii_case(BODY_DIGEST) && is_stored(config, received, name));
-        let event_type = config.event_type.header.as_deref().and_then(|name| headers::last(&received.headers, name));
-        let evidence = Evidence::of(received, attributes.key_origin, event_type, attributes::query(config, received));
-        headers.extend(evidence.iter().map(|evidence| (BODY_DIGEST.to_owned(), evidence.digest.clone())));
+        let evidence = Evidence::of(config, received, &key, attributes.key_origin);
+        headers.extend(evidence.iter().map(|evidence| (BODY_DIGEST.to_owned(), evidence.digests())));
+        let former_keys = attributes.former_key.map(|key| former_keys(config, received, key)).unwrap_or_default();
         let row = NewInboxRow {
             id: ids.next(),
             source: config.name.clone(),
@@ -261,7 +262,7 @@ impl SourceIntake {
         };
         let has_random_key = !config.kind.is_broker() && config.settings.repeat_rule == RepeatRule::Redelivery;
         let content = has_random_key.then(|| attributes::content_digest(config, received));
-        Box::new(Candidate { row, evidence, content, role: Role::Message, outcome: None })
+        Box::new(Candidate { row, evidence, former_keys, content, role: Role::Message, outcome: None })
     }
 
     /// The variables of the source stage (contract 9).
@@ -275,6 +276,15 @@ impl SourceIntake {
             .with("idempotencyKey", row.idempotency_key.as_str())
             .with("eventType", event_type.map_or(Value::Null, Value::from))
     }
+}
+
+/// A former key, and the key of the dead letter that the message became if another one had it.
+fn former_keys(config: &SourceConfig, received: &Received, (key, origin): (String, KeyOrigin)) -> Vec<FormerKey> {
+    let key = usable_key(config, key);
+    let evidence = Evidence::of(config, received, &key, origin);
+    let of_dead_letter =
+        evidence.as_ref().map(|evidence| FormerKey { key: extended(&key, &evidence.content), evidence: None });
+    of_dead_letter.into_iter().chain([FormerKey { key, evidence }]).collect()
 }
 
 /// Whether a row keeps a header. The attributes of a CloudEvent and a stored query are part of the message. A digest of

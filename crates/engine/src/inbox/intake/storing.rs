@@ -88,8 +88,8 @@ impl Insert {
         }
     }
 
-    /// Takes the result of an insert of no rows. Its success does not show that rows are stored.
-    pub(super) fn proven(mut self, result: &Result<(), Fault>) {
+    /// Takes the result of a statement that writes no rows. Its success does not show that rows are stored.
+    pub(super) fn proven<T>(mut self, result: &Result<T, Fault>) {
         self.is_answered = true;
         if let Err(fault) = result {
             self.failed(&fault.detail);

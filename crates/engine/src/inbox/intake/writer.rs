@@ -14,6 +14,7 @@ use super::{
     IntakeParts, Mode, SourceConfig,
     admissions::{Answered, Commit, weight},
     candidate::{Candidate, Role, no_response},
+    final_keys,
     key_conflict::{self, Compared},
     prepare, unstorable,
 };
@@ -110,8 +111,18 @@ impl Writer {
     async fn store(&self, candidates: &mut [&mut Candidate], commit: Commit, patience: Patience) {
         let mut open: Vec<usize> = (0..candidates.len()).filter(|place| candidates[*place].is_open()).collect();
         let mut pauses = if self.config.kind.is_broker() { BROKER_PAUSE } else { HTTP_PAUSE };
+        // A webhook has no later messages that could overtake it, and no former key.
+        let mut has_final_keys = !self.config.kind.is_broker();
         while !open.is_empty() {
-            let trying = self.try_once(candidates, &open, commit);
+            let trying = async {
+                if !has_final_keys {
+                    if let Err(fault) = final_keys::choose(&self.config, &self.parts.admissions, candidates).await {
+                        return self.fail_all(candidates, &open, &fault);
+                    }
+                    has_final_keys = true;
+                }
+                self.try_once(candidates, &open, commit).await
+            };
             let round = match patience.wait_until {
                 Some(deadline) => timeout_at(deadline, trying).await,
                 None => Ok(trying.await),
@@ -169,6 +180,15 @@ impl Writer {
         round
     }
 
+    /// The round in which no row came as far as its insert.
+    fn fail_all(&self, candidates: &mut [&mut Candidate], open: &[usize], fault: &Fault) -> Round {
+        let mut round = Round::default();
+        for &place in open {
+            self.record(Step::Failed { fault: fault.clone(), is_suspect: false }, candidates[place], place, &mut round);
+        }
+        round
+    }
+
     /// Records the result of a try for the candidate at `place`.
     fn record(&self, step: Step, candidate: &mut Candidate, place: usize, round: &mut Round) {
         match step {
@@ -211,7 +231,7 @@ impl Writer {
             Ok(stored) => stored,
             Err(fault) => return Step::Failed { fault, is_suspect: false },
         };
-        match key_conflict::compare(candidate, stored.as_ref(), self.config.transform.is_some()) {
+        match key_conflict::compare(&self.config, candidate, stored.as_ref()) {
             Compared::Same => Step::Done(self.stored(candidate)),
             Compared::Repeat => Step::Done(self.repeat(candidate)),
             Compared::Conflict => Step::Changed,

@@ -34,13 +34,15 @@ pub fn source() -> SourceConfig {
     let header = |name: &str| Origins { header: Some(name.to_owned()), ..Origins::default() };
     SourceConfig {
         name: "in".to_owned(),
+        sources_of_relay: Vec::new(),
         kind: SourceKind::Nats,
         settings: IntakeSettings {
             consumption: Consumption::Push,
-            has_default_key_path: false,
+            had_default_key_path: false,
             repeat_rule: queuebox_core::settings::RepeatRule::Key,
             idempotency_from_record_key: false,
             key_fallback: Default::default(),
+            withholds_equal_bodies: false,
             key_from_digest: false,
             keeps_invalid_elements: false,
             keeps_refused: false,

@@ -9,7 +9,7 @@ use crate::support::{PATIENCE, World, condition, hooks};
 async fn every_kind_of_object_goes_at_once() {
     let world = World::new().await;
     world.shop().await;
-    let broker = json!({"relayRef": {"name": "shop"}, "nats": {"servers": "192.0.2.1:4222", "stream": "s", "durable": "d"}, "topic": "t"});
+    let broker = json!({"relayRef": {"name": "shop"}, "nats": {"servers": "192.0.2.1:4222", "stream": "s", "durable": "d"}, "idempotencyKeyPath": "$.id"});
     world.apply("Source", "unreachable", broker).await;
     let mut invalid = hooks("/never");
     invalid["transform"] = json!({"expression": "(1 +"});
