@@ -136,7 +136,7 @@ async fn objects_of_earlier_crds_survive_an_upgrade() {
 
 /// Removes lines from the manifests that the workers run, as if an earlier release had accepted them so.
 async fn remove_from_configuration(team: &Team, lines: &[&str]) {
-    for mut map in team.node.list(&team.namespace, "configmaps", "queuebox.io/relay=shop").await {
+    for mut map in team.node.list(&team.namespace, "configmap", "queuebox.io/relay=shop").await {
         let text = map["data"]["manifests.yaml"].as_str().unwrap();
         let kept: Vec<&str> =
             text.lines().filter(|line| !lines.contains(&line.trim().replace('"', "").as_str())).collect();

@@ -295,7 +295,7 @@ fn url(namespace: &str, kind: &str) -> String {
         "relay" | "source" | "destination" => ("apis/queuebox.io/v1alpha1", format!("{kind}s")),
         "deployment" => ("apis/apps/v1", format!("{kind}s")),
         "networkpolicy" => ("apis/networking.k8s.io/v1", "networkpolicies".to_owned()),
-        "pod" | "service" => ("api/v1", format!("{kind}s")),
+        "pod" | "service" | "configmap" => ("api/v1", format!("{kind}s")),
         _ => panic!("unsupported kind {kind:?}"),
     };
     format!("https://127.0.0.1:6443/{group}/namespaces/{namespace}/{plural}")
