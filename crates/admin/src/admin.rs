@@ -33,6 +33,7 @@ use tokio::sync::watch;
 use crate::{
     Readiness,
     answer::{Answer, Failure},
+    audience::Audience,
     pause::{Pausing, set_paused},
     replay::{self, Caller, Request, Verb},
     tail,
@@ -61,7 +62,11 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// What the handlers share.
 pub(crate) struct Admin {
     pub relay: Arc<Relay>,
+    pub audience: Audience,
+    /// The rows as the audience may read them.
     pub history: Arc<dyn MessageHistory>,
+    /// The rows with their whole errors, for a change that writes an error back.
+    pub stored: Arc<dyn MessageHistory>,
     pub webhooks: Arc<WebhookReplay>,
     pub pauses: Arc<dyn Pauses>,
     pub state: Arc<dyn Fn() -> WorkerState + Send + Sync>,
@@ -262,7 +267,7 @@ async fn show(
 ) -> Result<Json<replay::Entry>, Failure> {
     refuse_parameters(&uri)?;
     let id = Uuid::parse_str(&id).map_err(|_| Failure::invalid(format!("invalid UUID {id:?}")))?;
-    let entry = if admin.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads) {
+    let entry = if admin.audience.sees_payloads() {
         replay::show(admin.history.as_ref(), table, id).await?
     } else {
         replay::outline(admin.history.as_ref(), table, id).await?
@@ -273,7 +278,7 @@ async fn show(
 
 async fn fairness(State(admin): Shared, uri: Uri) -> Answer {
     refuse_parameters(&uri)?;
-    Ok(Json(json!({ "groups": crate::flow::groups(&(admin.state)()) })))
+    Ok(Json(json!({ "groups": crate::flow::groups(&(admin.state)(), admin.audience) })))
 }
 
 fn refuse_parameters(uri: &Uri) -> Result<(), Failure> {
@@ -324,7 +329,7 @@ fn number(text: &str) -> Value {
 }
 
 async fn follow(State(admin): Shared, uri: Uri) -> Result<Response, Failure> {
-    tail::follow(&admin.tail, &admin.readiness, &uri)
+    tail::follow(&admin.tail, &admin.readiness, &uri, admin.audience)
 }
 
 async fn test_transform(State(admin): Shared, body: Bytes) -> Response {

@@ -108,7 +108,7 @@ async fn log_causes(parts: &ManagementParts) {
         let rest = if state.lease.is_resting { queuebox_engine::lease::SURVEY_AT_REST } else { Duration::ZERO };
         let is_silent = state.lease.answered_at.is_none_or(|at| at.elapsed() >= rest + WORTH_A_LINE);
         let unreachable = if is_silent { database.run().await.err() } else { None };
-        let mut causes = causes::find(parts, &state, unreachable.as_ref());
+        let mut causes = causes::find(parts, &state, unreachable.as_ref(), crate::audience::Audience::Anyone);
         parts.cause_log.date(&mut causes);
         parts.cause_log.log(&causes);
         if let Ok(Err(_)) = tokio::time::timeout(LOOK_EVERY, readiness.changed()).await {

@@ -26,7 +26,7 @@ use queuebox_engine::{
 };
 use tokio::time::Instant;
 
-use crate::{ManagementParts, Readiness, SourceStatus, database_check::DatabaseCheck};
+use crate::{ManagementParts, Readiness, SourceStatus, audience::Audience, database_check::DatabaseCheck};
 
 /// Time after which a destination without a success or a response is named, even before its time-out.
 const SILENT: Duration = Duration::from_secs(3);
@@ -107,17 +107,26 @@ pub(crate) fn words(duration: Duration) -> String {
 }
 
 /// A snapshot of the worker, and what keeps messages from moving now.
-pub(crate) async fn now(parts: &ManagementParts, database: &DatabaseCheck) -> (WorkerState, Vec<Cause>) {
+pub(crate) async fn now(
+    parts: &ManagementParts,
+    database: &DatabaseCheck,
+    audience: Audience,
+) -> (WorkerState, Vec<Cause>) {
     let unreachable = database.run().await.err();
     let state = (parts.state)();
-    let mut causes = find(parts, &state, unreachable.as_ref());
+    let mut causes = find(parts, &state, unreachable.as_ref(), audience);
     parts.cause_log.date(&mut causes);
     (state, causes)
 }
 
 /// Everything that keeps messages from moving, causes before their effects. `unreachable`: why the database does not
 /// respond, if it was asked.
-pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Option<&Fault>) -> Vec<Cause> {
+pub(crate) fn find(
+    parts: &ManagementParts,
+    state: &WorkerState,
+    unreachable: Option<&Fault>,
+    audience: Audience,
+) -> Vec<Cause> {
     let mut found = Vec::new();
     match *parts.readiness.borrow() {
         Readiness::Ready | Readiness::Unknown => {}
@@ -133,10 +142,10 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
         }
     }
     found.extend(watched::database_blocked(state));
-    let database = database(&parts.relay.database, state, unreachable);
+    let database = database(&parts.relay.database, state, unreachable, audience);
     // Otherwise everything stalls, and the database's cause says why.
     let has_database = database.is_none();
-    found.extend(database.or_else(|| storing(&parts.relay, state)));
+    found.extend(database.or_else(|| storing(&parts.relay, state, audience)));
     found.extend(state.hazards.iter().map(watched::hazard));
     found.extend(watched::counts_outdated(state).filter(|_| has_database));
     found.extend(watched::migration_pending(state));
@@ -149,34 +158,40 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
     }
     for destination in &parts.relay.destinations {
         let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == destination.name);
-        let cause = seen.and_then(|seen| self::destination(destination, seen, state));
+        let cause = seen.and_then(|seen| self::destination(destination, seen, state, audience));
         found.extend(cause.map(|cause| cause.about(&destination.name)));
         found.extend(seen.filter(|_| destination.endpoints().is_none()).into_iter().flat_map(crate::flow::causes));
-        found.extend(paused(destination, seen));
+        found.extend(paused(destination, seen, audience));
     }
     if let (Some(refused), None) = (&state.dispatcher.refused, &state.dispatcher.failing) {
-        found.push(Cause::new(CauseKind::OutboxRowsRefused, "Database refusing to update outbox messages", refused));
+        found.push(Cause::new(
+            CauseKind::OutboxRowsRefused,
+            "Database refusing to update outbox messages",
+            audience.read(refused),
+        ));
     }
     found.extend(state.dispatcher.lookups.iter().flat_map(lookups::causes));
     found.extend(watched::routes_outdated(state));
     found.extend(watched::outbox_stalled(state).filter(|_| has_database));
     found.extend(failing_endpoints(state));
     if has_database {
-        late::add(&mut found, &parts.relay, state, &parts.late.get());
+        late::add(&mut found, &parts.relay, state, &parts.late.get(audience));
     }
     found.extend(state.lease.health.unproven.iter().map(|name| watched::rollout_unproven(name, state)));
     found.extend(state.lease.exceeded_limits.iter().map(watched::exceeded_limit));
     found.extend(held::keys_held(&state.backlog));
-    found.extend(inbox(&parts.relay, state));
+    found.extend(inbox(&parts.relay, state, audience));
     // Without the database none of this works, and its own cause says so.
     if unreachable.is_none() {
-        if let Some(failure) = state.forward.as_ref().and_then(|forward| forward.failure.as_deref()) {
+        if let Some(failure) = state.forward.as_ref().and_then(|forward| Some(audience.read(forward.failure.as_ref()?)))
+        {
             found.push(
                 Cause::new(CauseKind::ForwardingFailing, "Forwarding of the inbox failing", failure)
                     .down(&["inbox-relay"]),
             );
         }
-        if let Some(refused) = state.forward.as_ref().and_then(|forward| forward.refused.as_deref()) {
+        if let Some(refused) = state.forward.as_ref().and_then(|forward| Some(audience.read(forward.refused.as_ref()?)))
+        {
             found.push(Cause::new(CauseKind::InboxRowsRefused, "Database refusing to forward inbox messages", refused));
         }
         found.extend(watched::forwarding_stalled(state).filter(|_| has_database));
@@ -189,7 +204,7 @@ pub(crate) fn find(parts: &ManagementParts, state: &WorkerState, unreachable: Op
         }
     }
     found.extend(state.rejections.iter().filter_map(watched::webhooks_rejected));
-    found.extend(parts.relay.sources.iter().flat_map(|source| sources::causes(source, state)));
+    found.extend(parts.relay.sources.iter().flat_map(|source| sources::causes(source, state, audience)));
     found.extend(
         state.unrouted.iter().filter(|(_, it)| it.affects_all()).map(|(name, it)| watched::unrouted(name, it.in_a_row)),
     );
@@ -215,7 +230,12 @@ pub(crate) fn address(server: &checked::DatabaseServer) -> Option<String> {
     }
 }
 
-fn database(database: &checked::Database, state: &WorkerState, unreachable: Option<&Fault>) -> Option<Cause> {
+fn database(
+    database: &checked::Database,
+    state: &WorkerState,
+    unreachable: Option<&Fault>,
+    audience: Audience,
+) -> Option<Cause> {
     let address = address(&database.server).map(|address| format!(" {address}")).unwrap_or_default();
     let name = format!("Database {}{address}", database.server.kind());
     if let Some(Fault { detail: why, .. }) = unreachable {
@@ -227,7 +247,7 @@ fn database(database: &checked::Database, state: &WorkerState, unreachable: Opti
         );
     }
     let lease = state.lease.failing.as_ref().map(|fault| (fault.detail.as_str(), state.lease.answered_at));
-    match lease.or_else(|| Some((state.dispatcher.failing.as_deref()?, None))) {
+    match lease.or_else(|| Some((audience.read(state.dispatcher.failing.as_ref()?), None))) {
         Some((why, since)) => Some(
             Cause::new(CauseKind::DatabaseFailing, format!("{name} failing"), why)
                 .since(since)
@@ -242,13 +262,13 @@ fn database(database: &checked::Database, state: &WorkerState, unreachable: Opti
 }
 
 /// Messages that return to their senders, or wait at their brokers.
-fn storing(relay: &checked::Relay, state: &WorkerState) -> Option<Cause> {
+fn storing(relay: &checked::Relay, state: &WorkerState, audience: Audience) -> Option<Cause> {
     let problem = state.storing.as_ref()?;
     let brokers = relay.sources.iter().filter(|source| source.connector.kind() != "http" && !source.paused);
     let components: Vec<String> =
         brokers.map(|source| format!("{}.{}", source.connector.kind(), source.name)).collect();
-    let cause =
-        Cause::new(CauseKind::NotStoring, "Received messages not stored", &problem.reason).since(Some(problem.since));
+    let cause = Cause::new(CauseKind::NotStoring, "Received messages not stored", audience.read(&problem.reason))
+        .since(Some(problem.since));
     Some(Cause { components, ..cause })
 }
 
@@ -343,7 +363,7 @@ pub(crate) fn source_state<'c>(source: &checked::Source, causes: &'c [Cause]) ->
     }
 }
 
-fn paused(destination: &checked::Destination, seen: Option<&DestinationState>) -> Option<Cause> {
+fn paused(destination: &checked::Destination, seen: Option<&DestinationState>, audience: Audience) -> Option<Cause> {
     let name = &destination.name;
     let paused =
         |why: &str| Cause::new(CauseKind::DestinationPaused, format!("Destination {name} paused"), why).about(name);
@@ -353,7 +373,8 @@ fn paused(destination: &checked::Destination, seen: Option<&DestinationState>) -
     let pause = seen?.pause.as_ref()?;
     let age_us = jiff::Timestamp::now().as_microsecond() - pause.changed_at_us;
     let since = Instant::now().checked_sub(Duration::from_micros(u64::try_from(age_us).unwrap_or_default()));
-    let why = format!("by {}; `queuebox resume {}` ends it", pause.changed_by, destination.name);
+    let user = if audience.has_login() { &pause.changed_by } else { "a user" };
+    let why = format!("by {user}; `queuebox resume {}` ends it", destination.name);
     Some(paused(&why).since(since))
 }
 
@@ -386,7 +407,12 @@ pub(crate) fn outage_elsewhere(seen: &DestinationState, state: &WorkerState) -> 
     })
 }
 
-fn destination(destination: &checked::Destination, seen: &DestinationState, state: &WorkerState) -> Option<Cause> {
+fn destination(
+    destination: &checked::Destination,
+    seen: &DestinationState,
+    state: &WorkerState,
+    audience: Audience,
+) -> Option<Cause> {
     let name = &destination.name;
     let down = |kind: CauseKind, what: &str, why: String| {
         Cause::new(kind, format!("Destination {name} {what}"), why).down(&[&format!("destination.{name}")])
@@ -395,12 +421,12 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
         status::DestinationState::Down => Some(down(
             CauseKind::DestinationUnavailable,
             "unavailable",
-            format!("{}; its messages wait, and do not use up their attempts", held_because(seen)?),
+            format!("{}; its messages wait, and do not use up their attempts", held_because(seen, audience)?),
         )),
         status::DestinationState::BreakerOpen => Some(down(
             CauseKind::DestinationBreakerOpen,
             "blocked by its breaker",
-            failures(seen).or_else(|| seen.held_because.clone()).or_else(|| outage_elsewhere(seen, state))?,
+            failures(seen, audience).or_else(|| seen.held_because.clone()).or_else(|| outage_elsewhere(seen, state))?,
         )),
         status::DestinationState::Throttled => {
             let left = words(seen.throttled_until?.saturating_duration_since(Instant::now()));
@@ -415,17 +441,21 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
             );
             Some(down(CauseKind::DestinationFailing, "failing", why).since(seen.failing.map(|(_, since)| since)))
         }
-        status::DestinationState::Failing if seen.flow.always_fails => {
-            Some(down(CauseKind::DestinationFailing, "failing", failures(seen)?).since(seen.failing.map(|it| it.1)))
-        }
+        status::DestinationState::Failing if seen.flow.always_fails => Some(
+            down(CauseKind::DestinationFailing, "failing", failures(seen, audience)?)
+                .since(seen.failing.map(|it| it.1)),
+        ),
         status::DestinationState::Failing => {
             // The backlog may be that of other destinations.
             let has_own =
                 seen.queued > 0 || seen.in_flight > 0 || seen.retries_until.is_some_and(|at| at.elapsed() < RECENT);
             let is_wanted = state.backlog.counted_at.is_none() || (state.backlog.outbox.pending > 0 && has_own);
             let is_recent = seen.last_failure.as_ref().is_none_or(|(_, at)| at.elapsed() < RECENT);
-            let cause =
-                Cause::new(CauseKind::DestinationFailing, format!("Destination {name} failing"), failures(seen)?);
+            let cause = Cause::new(
+                CauseKind::DestinationFailing,
+                format!("Destination {name} failing"),
+                failures(seen, audience)?,
+            );
             // A bad message between good ones fails for a moment each time, and has a cause of its own.
             // The good ones may be those of other workers, whose counts arrive later.
             let moment = if state.lease.workers > 1 { SILENT + COUNT_EVERY } else { SILENT };
@@ -442,27 +472,29 @@ fn destination(destination: &checked::Destination, seen: &DestinationState, stat
 }
 
 /// Why all messages of a destination wait, or those of one queue or partition.
-pub(crate) fn held_because(seen: &DestinationState) -> Option<String> {
-    seen.held_because.clone().or_else(|| {
+pub(crate) fn held_because(seen: &DestinationState, audience: Audience) -> Option<String> {
+    let pause = seen.pause.as_ref().filter(|_| audience.has_login()).map(|it| format!("paused by {}", it.changed_by));
+    pause.or_else(|| seen.held_because.clone()).or_else(|| {
         let fault = seen.flow.unavailable.as_ref()?;
-        Some(format!("{}: {fault}", if fault.is_outage { "cannot store" } else { "not connected" }))
+        let what = if fault.is_outage { "cannot store" } else { "not connected" };
+        Some(format!("{what}: {}", audience.read(&fault.text())))
     })
 }
 
 /// How often it failed, and why.
-pub(crate) fn failures(seen: &DestinationState) -> Option<String> {
+pub(crate) fn failures(seen: &DestinationState, audience: Audience) -> Option<String> {
     let (count, _) = seen.failing?;
     let (failed, which) = match count {
         1 => ("the last attempt failed".to_owned(), ""),
         _ => (format!("{count} attempts in a row failed"), ", the last one"),
     };
     Some(match &seen.last_failure {
-        Some((why, at)) => format!("{failed}{which} {} ago: {why}", words(at.elapsed())),
+        Some((why, at)) => format!("{failed}{which} {} ago: {}", words(at.elapsed()), audience.read(why)),
         None => failed,
     })
 }
 
-fn inbox(relay: &checked::Relay, state: &WorkerState) -> Vec<Cause> {
+fn inbox(relay: &checked::Relay, state: &WorkerState, audience: Audience) -> Vec<Cause> {
     let mut found = Vec::new();
     for source in state.forward.iter().flat_map(|forward| &forward.unknown_sources) {
         let why = "no manifest has this Source any more; add it again, or discard its messages";
@@ -472,7 +504,9 @@ fn inbox(relay: &checked::Relay, state: &WorkerState) -> Vec<Cause> {
         );
     }
     let Some(counted_at) = state.backlog.counted_at else { return found };
-    found.extend(state.backlog.pull.iter().flat_map(|(source, backlog)| handlers::causes(source, backlog, counted_at)));
+    found.extend(
+        state.backlog.pull.iter().flat_map(|(source, backlog)| handlers::causes(source, backlog, counted_at, audience)),
+    );
     for source in &state.backlog.inbox {
         let age = Duration::from_micros(u64::try_from(source.oldest_pending_age_us).unwrap_or_default());
         let is_stranded = source.consumption == Consumption::Push && relay.inbox.forwarding.is_none();

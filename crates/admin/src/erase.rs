@@ -185,7 +185,7 @@ async fn run(
     }
     .await;
     let done = if request.is_confirmed { eraser.outcome.rows() } else { 0 };
-    passed.map_err(|fault| RequestError::Database { done, fault })?;
+    passed.map_err(|fault| RequestError::Database { done, fault: Box::new(fault) })?;
     eraser.is_complete = true;
     if request.is_confirmed {
         outlast_reads().await;

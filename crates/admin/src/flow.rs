@@ -45,16 +45,16 @@ pub(crate) fn causes(seen: &DestinationState) -> impl Iterator<Item = Cause> {
 }
 
 /// The groups that fail or wait most. One that has waited for less than a second is simply on its way.
-pub(crate) fn groups(state: &WorkerState) -> Vec<GroupStatus> {
+pub(crate) fn groups(state: &WorkerState, audience: crate::audience::Audience) -> Vec<GroupStatus> {
     let all = state.dispatcher.destinations.iter().flat_map(|seen| {
-        seen.flow.groups.iter().map(|group| GroupStatus {
+        seen.flow.groups.iter().map(move |group| GroupStatus {
             destination: seen.name.clone(),
             group: group.name.clone(),
             held: group.is_held,
             slowed_by: group.slowdown.map(|reason| reason.code().to_owned()),
             in_flight: group.in_flight,
             failures: group.failures,
-            last_error: group.last_error.clone(),
+            last_error: group.last_error.as_ref().map(|error| audience.read(error).to_owned()),
             waiting_for_seconds: group.waiting_since.map_or(0, |since| since.elapsed().as_secs()),
         })
     });

@@ -72,7 +72,7 @@ fn answer(is_healthy: bool, components: &Value) -> Response {
 
 /// `/health/ready`: every component, and 503 if one that counts is down.
 pub(crate) async fn ready(parts: &ManagementParts, database: &DatabaseCheck) -> Response {
-    let (state, causes) = causes::now(parts, database).await;
+    let (state, causes) = causes::now(parts, database, crate::audience::Audience::Anyone).await;
     let cause = |name: &str| causes.iter().find(|cause| cause.components.iter().any(|component| component == name));
     let mut components = Map::new();
     let mut is_healthy = true;

@@ -13,9 +13,9 @@ use tokio::{
 
 use crate::{
     ManagementParts,
+    audience::Audience,
     causes::{self, late::of_relay},
     explain::{Diagnosis, Explainer},
-    privacy,
 };
 
 /// How often the worker's state is checked for late messages.
@@ -43,20 +43,12 @@ pub(crate) struct Diagnoses {
 pub struct LateDescriptions {
     diagnoses: watch::Sender<Diagnoses>,
     requested: Arc<Notify>,
-    hides_user_data: bool,
 }
 
 impl LateDescriptions {
-    /// Returns a view whose messages have no keys, and of errors only the HTTP status.
-    pub(crate) fn without_user_data(&self) -> Self {
-        Self { hides_user_data: true, ..self.clone() }
-    }
-
-    pub(crate) fn get(&self) -> Diagnoses {
+    pub(crate) fn get(&self, audience: Audience) -> Diagnoses {
         let mut diagnoses = self.diagnoses.borrow().clone();
-        if self.hides_user_data {
-            diagnoses.failing.values_mut().chain(diagnoses.overdue.values_mut()).for_each(Diagnosis::hide_user_data);
-        }
+        diagnoses.failing.values_mut().chain(diagnoses.overdue.values_mut()).for_each(|it| it.limit_to(audience));
         diagnoses
     }
 
@@ -72,11 +64,11 @@ impl LateDescriptions {
 
 /// Runs until it is dropped.
 pub(crate) async fn watch_late_messages(parts: &ManagementParts) {
-    let (late, public) = (&parts.late, privacy::public_parts(parts));
+    let late = &parts.late;
     let mut last: Option<(Instant, Duration)> = None;
     loop {
         let is_requested = timeout(CHECK_EVERY, late.requested.notified()).await.is_ok();
-        let state = (public.state)();
+        let state = (parts.state)();
         if !has_old_message(&state) || state.late.is_empty() {
             late.diagnoses.send_replace(Diagnoses::default());
         } else if last.is_some_and(|(ended, took)| ended.elapsed() < rest_after(took, is_requested)) {
@@ -84,7 +76,7 @@ pub(crate) async fn watch_late_messages(parts: &ManagementParts) {
             late.diagnoses.send_modify(|_| {});
         } else {
             let began = Instant::now();
-            match diagnose(&public, &state).await {
+            match diagnose(parts, &state).await {
                 Ok(diagnoses) => _ = late.diagnoses.send_replace(diagnoses),
                 Err(fault) => tracing::warn!("cannot read the late messages: {}", fault.detail),
             }
@@ -94,7 +86,7 @@ pub(crate) async fn watch_late_messages(parts: &ManagementParts) {
 }
 
 async fn diagnose(parts: &ManagementParts, state: &WorkerState) -> Result<Diagnoses, Fault> {
-    let obstacles = &causes::late::obstacles(&parts.relay, state, &causes::find(parts, state, None));
+    let obstacles = &causes::late::obstacles(&parts.relay, state, &causes::find(parts, state, None, Audience::Anyone));
     let explainer = Explainer { history: parts.history.as_ref(), relay: &parts.relay, obstacles };
     let mut diagnoses = Diagnoses::default();
     let first = async |id| Ok::<_, Fault>(explainer.row(Scope::Outbox, id).await?.map(|it| it.first().clone()));

@@ -13,11 +13,12 @@
 //! Invariants:
 //! - A scrape or a health check never waits for a lock of the worker. It reads snapshots that the worker publishes.
 //! - Only [`causes`] finds what keeps messages from moving, so that all responses agree.
-//! - Every response is redacted, except for payloads, which only the admin API shows.
+//! - Every response is redacted, except for payloads. Its [`audience`] decides whether it has those, and whole errors.
 //! - [`replay`] knows nothing of HTTP, because the command line calls it as well.
 
 mod admin;
 mod answer;
+mod audience;
 mod cause_log;
 mod causes;
 mod console;
@@ -30,9 +31,9 @@ pub mod erase;
 pub mod explain;
 mod flow;
 mod health;
+mod hidden_errors;
 mod late;
 pub mod pause;
-mod privacy;
 pub mod replay;
 mod scrape;
 mod startup_router;
@@ -59,7 +60,7 @@ use queuebox_core::ports::{
 use queuebox_engine::{inbox::intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerState};
 use tokio::sync::watch;
 
-use crate::{admin::Admin, answer::Failure, database_check::DatabaseCheck, transform_test::TransformTest};
+use crate::{admin::Admin, answer::Failure, audience::Audience, database_check::DatabaseCheck, transform_test::TransformTest};
 pub use crate::{
     admin::{AdminAuth, Role},
     cause_log::{CauseLog, watch_causes},
@@ -143,10 +144,15 @@ pub struct ManagementParts {
 /// One router for everything in contract 12.1 and 12.3. If it is served with connect info of `SocketAddr`, the log of
 /// replays names the client.
 pub fn router(parts: ManagementParts) -> Router {
+    let audience = Audience::with_login(&parts.relay);
+    let stored = parts.history.clone();
+    let parts = audience.view(parts);
     let admin = parts.relay.admin.as_ref().map(|admin| {
         Arc::new(Admin {
             relay: parts.relay.clone(),
+            audience,
             history: parts.history.clone(),
+            stored: stored.clone(),
             webhooks: parts.webhooks.clone(),
             pauses: parts.pauses.clone(),
             state: parts.state.clone(),
@@ -162,10 +168,10 @@ pub fn router(parts: ManagementParts) -> Router {
     });
     let parts = Arc::new(parts);
     let database = Arc::new(DatabaseCheck::new(parts.schema.clone()));
-    let mut router = watching(Arc::new(privacy::public_parts(&parts)), database.clone());
-    let whole_status = status_route(parts.clone(), database.clone());
+    let mut router = watching(parts.clone(), database.clone());
+    let whole_status = status_route(parts.clone(), database.clone(), audience);
     if !matches!(parts.console, ConsoleAccess::Off) {
-        router = router.merge(console::router(parts, database));
+        router = router.merge(console::router(parts, stored, database));
     } else {
         let why = "The console is off, because other machines can reach this port. To turn it on, set \
                    Relay.spec.admin.enabled to true, and name a secret in Relay.spec.admin.auth.bearer.tokenFrom";
@@ -195,7 +201,7 @@ fn watching(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) -> Router
         let (parts, database) = (parts.clone(), database.clone());
         get(move || async move { health::ready(&parts, &database).await })
     };
-    let status = status_route(parts.clone(), database);
+    let status = status_route(parts.clone(), database, Audience::Anyone);
     let metrics = {
         let parts = parts.clone();
         get(move || async move {
@@ -222,8 +228,9 @@ fn watching(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) -> Router
 fn status_route<S: Clone + Send + Sync + 'static>(
     parts: Arc<ManagementParts>,
     database: Arc<DatabaseCheck>,
+    audience: Audience,
 ) -> MethodRouter<S> {
-    get(move |uri: Uri| async move { Json(status::status(&parts, &database, uri.query() == Some("count=now")).await) })
+    get(move |uri: Uri| async move { Json(status::status(&parts, &database, uri.query() == Some("count=now"), audience).await) })
 }
 
 /// Converts a size of a manifest. A value above the range of this machine means no limit.

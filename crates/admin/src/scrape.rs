@@ -25,7 +25,7 @@ const DESTINATION_DOWN: [CauseKind; 4] = [
 pub(crate) fn text(parts: &ManagementParts) -> String {
     let (metrics, missing) = (&parts.metrics, (parts.missing)());
     let state = (parts.state)();
-    let causes = causes::find(parts, &state, None);
+    let causes = causes::find(parts, &state, None, crate::audience::Audience::Anyone);
     metrics.triggers_broken.set(causes.iter().map(|it| i64::from(it.kind == CauseKind::TriggerBroken)).sum());
     metrics.cause.reset();
     for cause in causes.iter().filter(|it| it.is_timed) {

@@ -14,19 +14,25 @@ use queuebox_engine::{inbox::observer::Arrival, worker::WorkerState};
 
 use crate::{
     ManagementParts,
+    audience::Audience,
     causes::{self, Cause},
     database_check::DatabaseCheck,
 };
 
 /// The whole response. `count`: count the backlog first.
-pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, count: bool) -> WorkerStatus {
+pub(crate) async fn status(
+    parts: &ManagementParts,
+    database: &DatabaseCheck,
+    count: bool,
+    audience: Audience,
+) -> WorkerStatus {
     let unreachable = database.run().await.err();
     if count && unreachable.is_none() {
         (parts.count_backlog)().await;
         parts.late.refresh(&(parts.state)()).await;
     }
     let state = (parts.state)();
-    let mut causes = causes::find(parts, &state, unreachable.as_ref());
+    let mut causes = causes::find(parts, &state, unreachable.as_ref(), audience);
     parts.cause_log.date(&mut causes);
     let is_of_database = |kind| matches!(kind, CauseKind::DatabaseUnavailable | CauseKind::DatabaseFailing);
     let failing = causes.iter().find(|cause| is_of_database(cause.kind));
@@ -59,14 +65,14 @@ pub(crate) async fn status(parts: &ManagementParts, database: &DatabaseCheck, co
         },
         no_route_per_minute: signed(state.dispatcher.no_route_per_minute),
         lanes: Lanes { outbox: state.lease.lanes.0, inbox: state.lease.lanes.1 },
-        backlog: backlog(&state),
+        backlog: backlog(&state, audience),
         missing: missing.iter().map(|it| it.reference.to_string()).collect(),
         forward: state.forward.as_ref().map(|forward| ForwardStatus {
-            failing: forward.failure.as_deref().map(redact),
+            failing: forward.failure.as_ref().map(|error| redact(audience.read(error))),
             unknown_sources: forward.unknown_sources.iter().cloned().collect(),
         }),
         sources: sources(parts, &state, &causes, &missing),
-        destinations: destinations(parts, &state, &missing),
+        destinations: destinations(parts, &state, &missing, audience),
     }
 }
 
@@ -89,7 +95,7 @@ fn missing_of(missing: &[UsedReference], kind: Kind, name: &str) -> Vec<String> 
     own.map(|used| used.reference.to_string()).collect()
 }
 
-fn backlog(state: &WorkerState) -> Option<Backlog> {
+fn backlog(state: &WorkerState, audience: Audience) -> Option<Backlog> {
     let (backlog, startable) = (&state.backlog, &state.startable);
     let inbox = backlog.inbox.iter().map(|source| InboxBacklog {
         source: source.source.clone(),
@@ -104,7 +110,11 @@ fn backlog(state: &WorkerState) -> Option<Backlog> {
             messages: signed(messages.count),
             oldest_age_seconds: seconds(messages.oldest_age_us),
         });
-        PullBacklog { source: source.clone(), states: states.into(), last_error: causes::handlers::last_error(backlog) }
+        PullBacklog {
+            source: source.clone(),
+            states: states.into(),
+            last_error: causes::handlers::last_error(backlog, audience),
+        }
     });
     Some(Backlog {
         outbox: OutboxBacklog {
@@ -157,13 +167,19 @@ pub(crate) fn sources(
     parts.relay.sources.iter().map(view).collect()
 }
 
-fn destinations(parts: &ManagementParts, state: &WorkerState, missing: &[UsedReference]) -> Vec<DestinationStatus> {
+fn destinations(
+    parts: &ManagementParts,
+    state: &WorkerState,
+    missing: &[UsedReference],
+    audience: Audience,
+) -> Vec<DestinationStatus> {
     let view = |destination: &checked::Destination| {
         let found = state.dispatcher.destinations.iter().find(|found| found.name == destination.name);
         let failing = found.and_then(|found| found.failing);
-        let held = found.and_then(|it| causes::held_because(it).or_else(|| causes::outage_elsewhere(it, state)));
+        let held =
+            found.and_then(|it| causes::held_because(it, audience).or_else(|| causes::outage_elsewhere(it, state)));
         let held = held.as_deref().map(redact);
-        let last_error = found.and_then(|found| Some(found.last_failure.as_ref()?.0.clone()));
+        let last_error = found.and_then(|found| Some(audience.read(&found.last_failure.as_ref()?.0).to_owned()));
         let delivered_before = state.lease.health.delivered_before.contains(&destination.name);
         let unproven = state.lease.health.unproven.contains(&destination.name);
         let state = causes::destination_state(destination, found, state);

@@ -19,7 +19,7 @@ use queuebox_engine::tail::{Outcome, Seen, Status, Tail, Watch};
 use serde_json::{Value, json};
 use tokio::{sync::watch, time::Instant};
 
-use crate::{Readiness, answer::Failure};
+use crate::{Readiness, answer::Failure, audience::Audience};
 
 /// Time without an outcome after which an empty line is sent, to detect clients that have gone.
 const HEARTBEAT: Duration = Duration::from_secs(10);
@@ -87,8 +87,9 @@ fn status(word: &str) -> Result<Status, Failure> {
     })
 }
 
-/// One line for users and programs. `all` adds topic, key, endpoint and the text of the error.
-fn line(outcome: &Outcome, all: bool) -> Value {
+/// One line for users and programs. A login adds topic, key and endpoint.
+fn line(outcome: &Outcome, audience: Audience) -> Value {
+    let all = audience.has_login();
     let time = |us: i64| jiff::Timestamp::from_microsecond(us).ok().map(|time| time.to_string());
     let mut line = json!({
         "at": time(outcome.at_us),
@@ -99,7 +100,7 @@ fn line(outcome: &Outcome, all: bool) -> Value {
         "destination": outcome.destination,
         "attempt": outcome.attempt,
         "ageMs": outcome.created_at_us.map(|created| (outcome.at_us - created).max(0) / 1_000),
-        "error": if all { outcome.error.as_deref().map(redact) } else { crate::privacy::public_error(outcome) },
+        "error": outcome.error.as_ref().map(|error| redact(audience.read(error))),
     });
     if let Some(endpoint) = outcome.endpoint.as_deref().filter(|_| all) {
         line["endpoint"] = endpoint.into();
@@ -113,7 +114,7 @@ fn line(outcome: &Outcome, all: bool) -> Value {
 struct Follower {
     watch: Watch,
     filter: Filter,
-    all: bool,
+    audience: Audience,
     readiness: watch::Receiver<Readiness>,
 }
 
@@ -134,7 +135,7 @@ impl Follower {
             match seen {
                 Seen::Missed(count) => return Some(format!("{}\n", json!({ "missed": count }))),
                 Seen::Outcome(outcome) if self.filter.takes(&outcome) => {
-                    return Some(format!("{}\n", line(&outcome, self.all)));
+                    return Some(format!("{}\n", line(&outcome, self.audience)));
                 }
                 Seen::Outcome(_) => {}
             }
@@ -143,8 +144,8 @@ impl Follower {
 }
 
 /// `/admin/tail`.
-pub(crate) fn follow(tail: &Tail, readiness: &watch::Receiver<Readiness>, uri: &Uri) -> Result<Response, Failure> {
-    stream(tail, readiness, Filter::of(uri)?, true)
+pub(crate) fn follow(tail: &Tail, readiness: &watch::Receiver<Readiness>, uri: &Uri, audience: Audience) -> Result<Response, Failure> {
+    stream(tail, readiness, Filter::of(uri)?, audience)
 }
 
 /// `/tail`, for everyone who reaches the port.
@@ -153,12 +154,12 @@ pub(crate) fn open(tail: &Tail, readiness: &watch::Receiver<Readiness>, uri: &Ur
     if filter.is_private() {
         return Err(Failure::invalid("only /admin/tail shows endpoint, topic and key; set Relay.spec.admin"));
     }
-    stream(tail, readiness, filter, false)
+    stream(tail, readiness, filter, Audience::Anyone)
 }
 
 /// The lines of [`lines`] as a body.
-fn stream(tail: &Tail, readiness: &watch::Receiver<Readiness>, filter: Filter, all: bool) -> Result<Response, Failure> {
-    let lines = lines(tail, readiness, filter, all)?.map(|line| Ok::<_, Infallible>(Bytes::from(line)));
+fn stream(tail: &Tail, readiness: &watch::Receiver<Readiness>, filter: Filter, audience: Audience) -> Result<Response, Failure> {
+    let lines = lines(tail, readiness, filter, audience)?.map(|line| Ok::<_, Infallible>(Bytes::from(line)));
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response())
 }
 
@@ -167,12 +168,12 @@ pub(crate) fn lines(
     tail: &Tail,
     readiness: &watch::Receiver<Readiness>,
     filter: Filter,
-    all: bool,
+    audience: Audience,
 ) -> Result<impl Stream<Item = String> + Send + 'static, Failure> {
     let Some(watch) = tail.watch() else {
         return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "Too many clients already follow this worker"));
     };
-    let follower = Follower { watch, filter, all, readiness: readiness.clone() };
+    let follower = Follower { watch, filter, audience, readiness: readiness.clone() };
     let lines = stream::unfold(follower, |mut follower| async move { Some((follower.next().await?, follower)) });
     // The first line confirms that the stream has begun: everything from here on is shown.
     Ok(stream::iter(["\n".to_owned()]).chain(lines))

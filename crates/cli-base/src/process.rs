@@ -50,10 +50,20 @@ fn exit_code(outcome: anyhow::Result<()>) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            let text = without_secrets(&container::with_hint(&chain(&error)));
+            let text = without_secrets(&container::with_hint(&for_terminal(&error)));
             log::finish(&format!("queuebox: {}\n", output::printable(&advice::in_text(&text))));
             ExitCode::from(if error.is::<manifests::WrongUsage>() { 2 } else { 1 })
         }
+    }
+}
+
+/// The [`chain`] with the whole text of a fault, because users of commands may read the tables. A worker passes on only
+/// the summaries of its faults.
+fn for_terminal(error: &anyhow::Error) -> String {
+    let text = chain(error);
+    match error.chain().find_map(|cause| cause.downcast_ref::<queuebox_core::Fault>()) {
+        Some(fault) => text.replacen(&fault.detail, fault.whole(), 1),
+        None => text,
     }
 }
 

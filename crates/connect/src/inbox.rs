@@ -80,7 +80,9 @@ pub fn not_stored(admission: Option<Admission>) -> Option<Fault> {
     match admission {
         Some(Admission::Stored(_) | Admission::Duplicate | Admission::Filtered | Admission::Split { .. }) => None,
         Some(Admission::Failed(fault)) => Some(fault),
-        Some(Admission::Refused { reason, .. }) => Some(Fault::transient("refused", reason)),
+        Some(Admission::Refused { reason, .. }) => {
+            Some(Fault::transient("refused", reason).summarized("the Source has refused it"))
+        }
         None => Some(Fault::transient("intake", "the intake returned fewer results than messages")),
     }
 }

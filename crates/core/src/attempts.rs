@@ -35,7 +35,7 @@ pub struct FailedAttempt {
 impl FailedAttempt {
     /// The attempt that ended with `fault`.
     pub fn new(at_us: i64, duration_ms: u64, fault: &Fault) -> Self {
-        Self { at_us, duration_ms, status: fault.status, error: excerpt(&redact(&fault.detail), LINE_MAX) }
+        Self { at_us, duration_ms, status: fault.status, error: excerpt(&redact(fault.whole()), LINE_MAX) }
     }
 
     /// The same for a delivery log, which customers read. It leaves out our own failures, and the advice.

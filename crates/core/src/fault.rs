@@ -4,10 +4,14 @@
 //! decided by [`Class`], [`FaultCode`] and [`Fault::is_outage`] (contract 7.5), never by the text.
 
 mod code;
+mod text;
 
 use std::{fmt, time::Duration};
 
-pub use self::code::FaultCode;
+pub use self::{
+    code::FaultCode,
+    text::{ErrorText, Quote},
+};
 
 /// What rustls says about a certificate of X.509 version 1. Drivers pass on only its text.
 pub const OLD_CERTIFICATE: &str = "UnsupportedCertVersion";
@@ -70,15 +74,17 @@ impl Signal {
 
 /// A failure of a port: its class, a stable code, and a sentence that says what happened and what would fix it.
 ///
-/// `detail` never holds a secret: connectors redact responses before they build a fault.
+/// No text of it holds a secret: connectors redact responses before they build a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
     /// Decides what happens next.
     pub class: Class,
     /// Its kind.
     pub code: FaultCode,
-    /// The whole text for users. It ends with the advice.
+    /// The summary, which the log and every status may show. It quotes no data, and ends with the advice.
     pub detail: String,
+    /// The [whole text](Self::whole), if that says more.
+    pub quote: Option<Quote>,
     /// The end of `detail` that is only for those who run QueueBox, such as the name of a setting.
     pub advice: Option<Box<str>>,
     /// The status of the response, if an HTTP receiver has responded.
@@ -104,6 +110,7 @@ impl Fault {
             class,
             code,
             detail: detail.into(),
+            quote: None,
             advice: None,
             status: if let FaultCode::Http(status) = code { Some(status) } else { None },
             retry_after: None,
@@ -123,13 +130,38 @@ impl Fault {
             Some(earlier) => format!("{earlier}; {advice}"),
             None => advice.to_owned(),
         };
-        Self { detail: format!("{}; {advice}", self.detail), advice: Some(all.into()), ..self }
+        Self { advice: Some(all.into()), ..self.reworded(|text| format!("{text}; {advice}")) }
     }
 
-    /// The text without the advice.
+    /// Declares that the text may quote data. It is kept as the whole text, and `summary` is shown instead.
+    #[must_use]
+    pub fn summarized(self, summary: impl Into<String>) -> Self {
+        let mut detail = summary.into();
+        detail.extend(self.advice.iter().map(|advice| format!("; {advice}")));
+        Self { quote: Some(Quote::new(self.whole().to_owned())), detail, ..self }
+    }
+
+    /// Changes the summary and the whole text in the same way.
+    #[must_use]
+    pub fn reworded(self, reword: impl Fn(&str) -> String) -> Self {
+        let ErrorText { summary, quote } = self.text().map(reword);
+        Self { detail: summary, quote, ..self }
+    }
+
+    /// Both parts of the text.
+    pub fn text(&self) -> ErrorText {
+        ErrorText { summary: self.detail.clone(), quote: self.quote.clone() }
+    }
+
+    /// The text for the row of a message, and for users who may see payloads.
+    pub fn whole(&self) -> &str {
+        self.quote.as_ref().map_or(&self.detail, Quote::as_str)
+    }
+
+    /// The whole text without the advice.
     pub fn what_happened(&self) -> &str {
-        let without = |advice: &str| self.detail.strip_suffix(advice)?.strip_suffix("; ");
-        self.advice.as_deref().and_then(without).unwrap_or(&self.detail)
+        let without = |advice: &str| self.whole().strip_suffix(advice)?.strip_suffix("; ");
+        self.advice.as_deref().and_then(without).unwrap_or(self.whole())
     }
 
     /// [`Class::Transient`].
@@ -137,9 +169,10 @@ impl Fault {
         Self::new(Class::Transient, code, detail)
     }
 
-    /// [`Class::Refused`].
+    /// [`Class::Refused`]. Such a text is about the content of a message, so the summary has only the code.
     pub fn refused(code: impl Into<FaultCode>, detail: impl Into<String>) -> Self {
-        Self::new(Class::Refused, code, detail)
+        let code = code.into();
+        Self::new(Class::Refused, code, detail).summarized(format!("the message is not valid ({code})"))
     }
 
     /// [`Class::Ambiguous`].
@@ -169,7 +202,7 @@ impl Fault {
 
     /// Several messages together exceed `batch.maxBytes`.
     pub fn batch_too_large() -> Self {
-        Self { is_too_large: true, ..Self::refused("batch_too_large", "the body exceeds batch.maxBytes") }
+        Self { is_too_large: true, ..Self::new(Class::Refused, "batch_too_large", "the body exceeds batch.maxBytes") }
     }
 
     /// The same fault, counted by the breaker. An unknown outcome is taken for the failure of a shared connection.
@@ -214,17 +247,12 @@ impl Fault {
         self.class == Class::Refused || self.code == FaultCode::Raised
     }
 
-    /// The HTTP status or the code. Unlike `detail`, it cannot quote a receiver or a message, so it needs no login.
-    pub fn summary(&self) -> String {
+    /// The HTTP status or the code.
+    pub fn label(&self) -> String {
         match self.code {
             FaultCode::Http(status) => format!("HTTP {status}"),
             code => code.to_string(),
         }
-    }
-
-    /// What status and health say without a login. A failure to connect is told in full, because it concerns no message.
-    pub fn public_detail(&self) -> String {
-        if self.class == Class::NotConnected { crate::redact::redact(&self.detail) } else { self.summary() }
     }
 
     /// True for [`Class::Fenced`].

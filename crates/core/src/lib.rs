@@ -39,7 +39,7 @@ pub mod standard_headers;
 pub mod tables;
 pub mod template;
 
-pub use fault::{Class, Fault, FaultCode, Signal};
+pub use fault::{Class, ErrorText, Fault, FaultCode, Signal};
 pub use lane::{Lane, LaneSet};
 pub use omitted_headers::OmittedHeaders;
 pub use secret::{Secret, SecretError, TlsFiles};

@@ -107,7 +107,7 @@ impl From<&OutboxRow> for Subject {
 
 impl Subject {
     fn variables(&self) -> Result<Variables, String> {
-        let given = headers::parse(&self.headers).map_err(|fault| fault.detail)?;
+        let given = headers::parse(&self.headers).map_err(|fault| fault.whole().to_owned())?;
         Ok(Variables::default()
             .with("messageId", self.id.to_string())
             .with("topic", self.topic.as_str())

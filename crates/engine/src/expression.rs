@@ -148,6 +148,18 @@ impl EvaluationError {
         Self { sentence, exceeded: Some(Exceeded::Memory) }
     }
 
+    /// Both parts of its text. The evaluator quotes values, so of its sentence the summary has only the code.
+    pub fn text(&self) -> queuebox_core::ErrorText {
+        if self.exceeded.is_some() || self.sentence == NO_RESULT {
+            return self.sentence.as_str().into();
+        }
+        let is_code = |word: &&str| word.len() == 5 && word.bytes().skip(1).all(|byte| byte.is_ascii_digit());
+        let code = self.sentence.split(':').next().filter(is_code);
+        let summary =
+            code.map_or_else(|| "an error of the expression".to_owned(), |code| format!("JSONata error {code}"));
+        queuebox_core::ErrorText::quoting(summary, self.sentence.as_str())
+    }
+
     /// The message does not fit into the memory of the worker, so another try would end alike.
     pub fn is_too_large(&self) -> bool {
         self.exceeded == Some(Exceeded::Memory)

@@ -373,8 +373,8 @@ impl InboxObserver for Metrics {
                 let repeat = DoubtfulRepeat { id: *id, difference: (*difference).to_owned() };
                 self.sources.with(source, |it| Recent::add(&mut it.events.doubtful_repeats, repeat));
             }
-            &InboxEvent::WebhookRefused { source, reason, quotes_body, is_kept } => {
-                let refused = RefusedWebhook { reason: reason.to_owned(), quotes_body, is_kept };
+            &InboxEvent::WebhookRefused { source, reason, is_kept } => {
+                let refused = RefusedWebhook { reason: reason.clone(), quotes_body: reason.quotes(), is_kept };
                 self.sources.with(source, |it| {
                     Recent::add(&mut it.events.refusals, refused);
                     if !is_kept {

@@ -115,9 +115,9 @@ pub struct DoubtfulRepeat {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RefusedWebhook {
-    /// What the sender was told.
-    pub reason: String,
-    /// Whether the reason may contain a part of the body.
+    /// What the sender was told. Other workers get only its summary.
+    pub reason: queuebox_core::ErrorText,
+    /// Whether the whole reason may contain a part of the body.
     pub quotes_body: bool,
     /// Whether it is kept as a dead letter.
     pub is_kept: bool,
@@ -189,13 +189,6 @@ impl SourceEvents {
         Recent::merge_into(&mut self.gaps, other.gaps.as_ref());
         Recent::merge_into(&mut self.rereadings, other.rereadings.as_ref());
         Recent::merge_into(&mut self.handshakes, other.handshakes.as_ref());
-    }
-
-    /// Replaces a reason that may quote a body with this text.
-    pub fn hide_bodies(&mut self, text: &str) {
-        if let Some(refusals) = self.refusals.as_mut().filter(|it| it.last.quotes_body) {
-            text.clone_into(&mut refusals.last.reason);
-        }
     }
 
     pub(crate) fn expire(&mut self) {

@@ -85,9 +85,7 @@ pub struct Outcome {
     /// `created_at`, in microseconds since 1970.
     pub created_at_us: Option<i64>,
     /// Why it failed, or is dead.
-    pub error: Option<String>,
-    /// The code or HTTP status of its attempt, if one has failed.
-    pub failure_summary: Option<String>,
+    pub error: Option<queuebox_core::ErrorText>,
 }
 
 /// The place where outcomes are told. Cloning shares it.
@@ -172,7 +170,6 @@ mod tests {
             attempt: 0,
             created_at_us: None,
             error: None,
-            failure_summary: None,
         }
     }
 

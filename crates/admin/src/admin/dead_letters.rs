@@ -28,7 +28,7 @@ pub(super) async fn export(
     table: Scope,
 ) -> Result<Response, Failure> {
     let request = Request::parse(table, Verb::Export, &parameters(&uri)?)?;
-    let with_payloads = admin.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads);
+    let with_payloads = admin.audience.sees_payloads();
     let export = Export { history: admin.history.clone(), relay: admin.relay.clone(), table, request, with_payloads };
     Ok(download(export, &caller).await?)
 }
@@ -65,7 +65,7 @@ pub(super) async fn decide(
     decision: Decision,
 ) -> Result<Json<Decided>, Failure> {
     no_fields(&body)?;
-    Ok(Json(replay::decide(admin.history.as_ref(), table, uuid(&id)?, decision, &caller).await?))
+    Ok(Json(replay::decide(admin.stored.as_ref(), table, uuid(&id)?, decision, &caller).await?))
 }
 
 fn no_fields(body: &Bytes) -> Result<(), Failure> {

@@ -13,6 +13,7 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 use super::{Cause, LATE};
+use crate::audience::Audience;
 
 /// A handler that runs for this long probably hangs, with its transaction open.
 const SLOW: Duration = Duration::from_mins(5);
@@ -20,12 +21,16 @@ const SLOW: Duration = Duration::from_mins(5);
 const ERROR_MAX: usize = 300;
 
 /// The first line of the error, which may go on with a stack trace.
-pub(crate) fn last_error(backlog: &PullBacklog) -> Option<String> {
-    let error = redact(backlog.last_error.as_deref()?);
+pub(crate) fn last_error(backlog: &PullBacklog, audience: Audience) -> Option<String> {
+    let error = match (backlog.last_error.as_deref()?, audience) {
+        (_, Audience::Anyone) => queuebox_api::status::PullBacklog::HIDDEN.to_owned(),
+        (_, Audience::Staff) => crate::hidden_errors::HIDDEN.to_owned(),
+        (error, Audience::Trusted) => redact(error),
+    };
     Some(error.lines().next()?.chars().filter(|letter| !letter.is_control()).take(ERROR_MAX).collect())
 }
 
-pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -> Vec<Cause> {
+pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant, audience: Audience) -> Vec<Cause> {
     let PullBacklog { due, running, retrying, abandoned, held, blocking, .. } = *backlog;
     let age = |messages: Messages| Duration::from_micros(messages.oldest_age_us.unsigned_abs());
     let since = |messages: Messages| counted_at.checked_sub(age(messages));
@@ -33,7 +38,7 @@ pub(super) fn causes(source: &str, backlog: &PullBacklog, counted_at: Instant) -
         |messages: Messages| messages.example.map_or_else(|| "a message".to_owned(), |id| format!("message {id}"));
     let mut found = Vec::new();
     if let Some(id) = retrying.example {
-        let error = last_error(backlog).unwrap_or_else(|| "none is stored".to_owned());
+        let error = last_error(backlog, audience).unwrap_or_else(|| "none is stored".to_owned());
         let why = format!("{} retrying; the last error of message {id}: {error}", retrying.count);
         found.push(
             Cause::new(CauseKind::HandlerFailing, format!("Handler of source {source} failing"), why)

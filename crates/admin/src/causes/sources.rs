@@ -15,6 +15,7 @@ use queuebox_engine::{
 };
 
 use super::{Cause, words};
+use crate::audience::Audience;
 
 /// A large lag that lasts for less is a burst.
 const LAGGING: Duration = Duration::from_secs(30);
@@ -30,7 +31,7 @@ pub(crate) fn events_of_relay(source: &checked::Source, state: &WorkerState) -> 
     sum
 }
 
-pub(super) fn causes(source: &checked::Source, state: &WorkerState) -> Vec<Cause> {
+pub(super) fn causes(source: &checked::Source, state: &WorkerState, audience: Audience) -> Vec<Cause> {
     let (name, events) = (&source.name, &events_of_relay(source, state));
     let activity = &state.sources.get(name).cloned().unwrap_or_default();
     let mut found = Vec::new();
@@ -41,7 +42,7 @@ pub(super) fn causes(source: &checked::Source, state: &WorkerState) -> Vec<Cause
     found.extend(events.rereadings.as_ref().map(|rereadings| rereading(name, rereadings)));
     found.extend(events.warning.as_ref().map(|warning| restricted(name, warning)));
     found.extend(activity.unmatched_paths().map(|(field, messages)| unmatched_path(name, field, messages)));
-    found.extend(events.refusals.as_ref().map(|refusals| refused(name, refusals)));
+    found.extend(events.refusals.as_ref().map(|refusals| refused(name, refusals, audience)));
     found.extend(events.doubtful_repeats.as_ref().map(|repeats| doubtful_repeats(source, repeats)));
     found.extend(many_handshakes(name, events));
     found.extend(lagging(name, events));
@@ -114,7 +115,7 @@ fn unmatched_path(name: &str, field: &str, messages: u64) -> Cause {
     Cause::new(CauseKind::PathNeverMatches, format!("spec.{field} of Source {name} never matches"), why)
 }
 
-fn refused(name: &str, refusals: &Recent<RefusedWebhook>) -> Cause {
+fn refused(name: &str, refusals: &Recent<RefusedWebhook>, audience: Audience) -> Cause {
     let cure = if refusals.last.is_kept {
         format!(
             "It was kept as a dead letter. Unless you have replayed it since, correct the manifest, then run \
@@ -123,7 +124,7 @@ fn refused(name: &str, refusals: &Recent<RefusedWebhook>) -> Cause {
     } else {
         "It is not kept: correct the manifest or the sender, then have it redelivered".to_owned()
     };
-    let why = format!("{}. {cure}", refusals.last.reason.trim_end_matches('.'));
+    let why = format!("{}. {cure}", audience.read(&refusals.last.reason).trim_end_matches('.'));
     Cause::new(CauseKind::WebhooksRefused, summary(name, refusals, "refused webhook"), why)
 }
 

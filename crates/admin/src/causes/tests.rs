@@ -43,7 +43,7 @@ fn stall_everything(state: &mut WorkerState) {
 
 #[tokio::test]
 async fn refused_row_is_no_failure_of_the_database() {
-    let (status, down) = seen(|state| state.dispatcher.refused = Some("a trigger raises".to_owned())).await;
+    let (status, down) = seen(|state| state.dispatcher.refused = Some("a trigger raises".into())).await;
     assert_eq!((kinds(&status), down.len()), (vec![CauseKind::OutboxRowsRefused], 0));
     assert_eq!(status.without_database(), None);
 }
@@ -92,10 +92,10 @@ async fn with_activity(metrics: &Metrics) -> WorkerStatus {
 async fn doubtful_repeats_and_refusals_are_named_for_a_day_without_their_content() {
     let (metrics, source) = (Metrics::new("0").unwrap(), "orders");
     metrics.observe(&InboxEvent::DoubtfulRepeat { source, id: Uuid::max(), difference: "$.total differs" });
-    for quotes_body in [false, true] {
-        metrics.observe(&InboxEvent::WebhookRefused { source, reason: "no number", quotes_body, is_kept: true });
-        assert_eq!(with_activity(&metrics).await.causes[0].reason.contains("no number"), !quotes_body);
-    }
+    let reason = &queuebox_core::ErrorText::quoting("the transform failed", "DE89 is no number");
+    metrics.observe(&InboxEvent::WebhookRefused { source, reason, is_kept: true });
+    let named = with_activity(&metrics).await.causes.remove(0).reason;
+    assert!(named.contains("the transform failed") && !named.contains("DE89"), "{named}");
     tokio::time::advance(Duration::from_secs(23 * 3600)).await;
     let status = with_activity(&metrics).await;
     assert_eq!(kinds(&status), [CauseKind::WebhooksRefused, CauseKind::DoubtfulRepeats]);

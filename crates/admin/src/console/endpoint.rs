@@ -106,6 +106,10 @@ async fn read_log(console: &Console, endpoint: &Summary, before: Option<i64>) ->
         attempts.extend(tables.deliveries(page).await?);
         tried.extend(tables.deliveries(LogPage { before: None, only_tried: true, ..page }).await?);
     }
+    if !console.shows_payloads() {
+        let logs = attempts.values_mut().chain(tried.iter_mut().map(|(_, log)| log));
+        logs.for_each(|log| *log = crate::hidden_errors::hide_attempts(log));
+    }
     let ids: Vec<Uuid> = attempts.keys().copied().collect();
     let mut rows = rows_of(console, Scope::Outbox, &ids).await?;
     rows.sort_by_key(|row| Reverse(row.sequence));
@@ -132,7 +136,7 @@ pub(super) async fn show(
     let began = Instant::now();
     let log = timeout(LOG_PATIENCE, read_log(&console, &endpoint, asked.before)).await.ok().transpose()?;
     let (is_slow, title) = (began.elapsed() > SLOW, format!("Endpoint {}", short(&endpoint.id, 60)));
-    let (state, causes) = crate::causes::now(&console.parts, &console.database).await;
+    let (state, causes) = crate::causes::now(&console.parts, &console.database, console.audience()).await;
     let obstacles = crate::causes::late::obstacles(&console.parts.relay, &state, &causes);
     let content = html! {
         header.title { h1 { (title) } (state_badge(&endpoint)) span.muted { (since(&endpoint)) } }

@@ -72,7 +72,7 @@ pub(super) async fn events(
     Query(pairs): Query<Pairs>,
 ) -> Result<Response, Failure> {
     let filter = tail::Filter::parse(filled(pairs))?;
-    let lines = tail::lines(&console.parts.tail, &console.parts.readiness, filter, true)?;
+    let lines = tail::lines(&console.parts.tail, &console.parts.readiness, filter, console.audience())?;
     // A line that is empty keeps the connection alive; as an event it would be a message.
     let events = lines.map(|line| match line.trim_end() {
         "" => Ok::<_, Infallible>(Bytes::from_static(b":\n\n")),

@@ -136,7 +136,7 @@ async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journe
 }
 
 async fn diagnose(console: &Console, journey: &Journey, shown: Uuid) -> Result<Diagnoses, Problem> {
-    let (state, causes) = causes::now(&console.parts, &console.database).await;
+    let (state, causes) = causes::now(&console.parts, &console.database, console.audience()).await;
     let obstacles = &causes::late::obstacles(&console.parts.relay, &state, &causes);
     let explainer = Explainer { history: console.parts.history.as_ref(), relay: &console.parts.relay, obstacles };
     let mut rows = Vec::from_iter(journey.received.iter().map(|it| (Scope::Inbox, &it.entry.row)));

@@ -63,12 +63,13 @@ use axum::{
     routing::{get, post},
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use queuebox_core::ports::MessageHistory;
 use queuebox_pages::{files, protect};
 
 pub use self::access::{ConsoleAccess, LoginSecrets};
 use self::page::{HOME, Problem};
 pub use self::rates::Rates;
-use crate::{ManagementParts, database_check::DatabaseCheck};
+use crate::{ManagementParts, audience::Audience, database_check::DatabaseCheck};
 
 /// The form of the login is small.
 const FORM_BYTES_MAX: usize = 64 * 1024;
@@ -76,6 +77,8 @@ const FORM_BYTES_MAX: usize = 64 * 1024;
 /// What the pages share.
 struct Console {
     parts: Arc<ManagementParts>,
+    /// The rows with their whole errors, for a change that writes an error back.
+    stored: Arc<dyn MessageHistory>,
     database: Arc<DatabaseCheck>,
     access: ConsoleAccess,
 }
@@ -85,8 +88,12 @@ impl Console {
         self.parts.relay.destinations.iter().any(|destination| destination.endpoints().is_some())
     }
 
+    fn audience(&self) -> Audience {
+        Audience::with_login(&self.parts.relay)
+    }
+
     fn shows_payloads(&self) -> bool {
-        self.parts.relay.admin.as_ref().is_none_or(|admin| admin.show_payloads)
+        self.audience().sees_payloads()
     }
 }
 
@@ -104,9 +111,9 @@ fn query(pairs: &Pairs) -> String {
 }
 
 /// The routes of the console.
-pub(crate) fn router(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) -> Router {
+pub(crate) fn router(parts: Arc<ManagementParts>, stored: Arc<dyn MessageHistory>, database: Arc<DatabaseCheck>) -> Router {
     let access = parts.console.clone();
-    let console = Arc::new(Console { parts, database, access });
+    let console = Arc::new(Console { parts, stored, database, access });
     let changes = Router::new()
         .route(
             "/console/messages/{table}/{id}/correct",

@@ -40,9 +40,9 @@ pub(super) async fn show(
     Extension(visitor): Extension<Visitor>,
 ) -> Html<String> {
     console.parts.late.refresh(&(console.parts.state)()).await;
-    let (state, causes) = causes::now(&console.parts, &console.database).await;
+    let (state, causes) = causes::now(&console.parts, &console.database, console.audience()).await;
     let waiting = waiting(&console, &state).await;
-    let mut groups = crate::flow::groups(&state);
+    let mut groups = crate::flow::groups(&state, console.audience());
     // Endpoints have a section of their own.
     groups.retain(|group| {
         console.parts.relay.destinations.iter().all(|it| it.name != group.destination || it.endpoints().is_none())
@@ -165,7 +165,8 @@ fn destinations(
             CauseKind::DestinationSilent,
         ];
         let is_named = causes.iter().any(|cause| cause.is(&kinds, &destination.name));
-        let reason = seen.filter(|_| !is_named).and_then(causes::failures).map(|why| redact(&why)).or(slowdown);
+        let failures = seen.filter(|_| !is_named).and_then(|seen| causes::failures(seen, console.audience()));
+        let reason = failures.map(|why| redact(&why)).or(slowdown);
         let path = |tab| list_path(tab, Some(("destination", &destination.name)));
         html! {
             tr {

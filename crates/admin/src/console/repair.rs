@@ -188,7 +188,7 @@ pub(super) async fn preview(
 }
 
 async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Markup {
-    let (_, causes) = causes::now(&console.parts, &console.database).await;
+    let (_, causes) = causes::now(&console.parts, &console.database, console.audience()).await;
     let component = format!("destination.{}", asked.text("destination"));
     let cause = causes.iter().find(|cause| cause.components.contains(&component));
     html! {

@@ -90,6 +90,6 @@ pub(super) async fn give_up(
     let (table, entry) = find(&console, &message).await?;
     let id = entry.entry.row.id;
     let shown = Listed::parse(&fields.confirm).unwrap_or_default();
-    replay::give_up_shown(console.parts.history.as_ref(), table, id, &shown, &Caller(visitor.name)).await?;
+    replay::give_up_shown(console.stored.as_ref(), table, id, &shown, &Caller(visitor.name)).await?;
     Ok(Redirect::to(&message_path(table, id)))
 }

@@ -33,7 +33,7 @@ pub(crate) use self::{
     obstacles::{DESTINATION_HOLDS, describe, stops_forwarding, stops_outbox},
     sentences::public_error,
 };
-use crate::replay::destinations;
+use crate::{audience::Audience, hidden_errors, replay::destinations};
 
 /// Why a message is where it is. These names are public.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
@@ -74,8 +74,8 @@ pub struct Diagnosis {
     /// Only consumers know the limit for a message of the inbox.
     max_attempts: Option<i32>,
     obstacle: Option<String>,
-    /// Whether sentences have its key, its endpoint and its whole error.
-    shows_user_data: bool,
+    /// Decides whether sentences have its key, its endpoint and its whole error.
+    audience: Audience,
 }
 
 impl Diagnosis {
@@ -95,11 +95,14 @@ impl Diagnosis {
         first.reason != Reason::Due || first.obstacle.is_some() || is_pull(&first.message.row)
     }
 
-    /// Leaves only what routes without a login may show.
-    pub(crate) fn hide_user_data(&mut self) {
-        self.shows_user_data = false;
+    /// Leaves only what `audience` may read.
+    pub(crate) fn limit_to(&mut self, audience: Audience) {
+        self.audience = audience;
+        if !audience.sees_payloads() {
+            hidden_errors::hide(&mut self.message.row);
+        }
         if let Some(blocker) = &mut self.blocker {
-            blocker.hide_user_data();
+            blocker.limit_to(audience);
         }
     }
 }
@@ -163,7 +166,7 @@ impl Explainer<'_> {
             destinations: destinations.into_iter().map(str::to_owned).collect(),
             max_attempts: is_outbox.then_some(max_attempts),
             obstacle,
-            shows_user_data: true,
+            audience: Audience::Trusted,
             message,
         })
     }

@@ -20,12 +20,7 @@ const CHECK_CONSUMER: &str = "Check that a consumer of its Source runs, and keep
 
 /// Returns the HTTP status in the last error. The rest may quote a receiver, and with it a key or a payload.
 pub(crate) fn public_error(row: &HistoryRow) -> Option<&str> {
-    let mut error = row.last_error.as_deref()?;
-    if row.code().is_some() {
-        error = error.split_once(": ")?.1;
-    }
-    let status = error.strip_prefix("HTTP ")?.get(..3)?;
-    error.get(.."HTTP 500".len()).filter(|_| status.bytes().all(|it| it.is_ascii_digit()))
+    crate::hidden_errors::http_status(row.last_error.as_deref()?)
 }
 
 fn quoted(text: &str) -> String {
@@ -44,7 +39,7 @@ impl Diagnosis {
         if !self.destinations.is_empty() {
             parts.push(format!("to {}", self.destinations.join(" and ")));
         }
-        if self.shows_user_data {
+        if self.audience.has_login() {
             parts.extend(row.endpoint().map(|id| format!("endpoint {}", quoted(id))));
             parts.extend(row.key.as_deref().map(|key| format!("{} {}", self.key_noun(), quoted(key))));
         }
@@ -184,7 +179,7 @@ impl Diagnosis {
     fn last_error(&self) -> Option<String> {
         let row = &self.message.row;
         let error = redact(row.last_error.as_deref()?);
-        if self.shows_user_data {
+        if self.audience.has_login() {
             // Further lines are usually a stack trace.
             return error.lines().next().map(quoted);
         }

@@ -145,7 +145,7 @@ pub async fn correct(
 
 fn not_stored(fault: Fault) -> RequestError {
     if fault.class == Class::Refused {
-        return RequestError::Invalid(format!("the database refuses it: {}", redact(&fault.detail)));
+        return RequestError::Invalid(format!("the database refuses it: {}", redact(fault.whole())));
     }
     fault.into()
 }

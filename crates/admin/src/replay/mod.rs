@@ -53,6 +53,7 @@ pub(crate) use self::{
     request::unknown_field,
     retrying::{give_up_shown, is_retrying, is_unfinished, waiting_copies},
     routing::{destinations, holding, is_conditional, is_stopped},
+    walk::ENDED_TRANSACTION,
     webhooks::is_refused_webhook,
 };
 
@@ -88,7 +89,8 @@ pub enum RequestError {
         /// Number of rows that were moved or deleted before.
         done: u64,
         /// Why it failed.
-        fault: Fault,
+        #[source]
+        fault: Box<Fault>,
     },
 }
 
@@ -102,7 +104,7 @@ fn so_far(done: u64) -> String {
 
 impl From<Fault> for RequestError {
     fn from(fault: Fault) -> Self {
-        Self::Database { done: 0, fault }
+        Self::Database { done: 0, fault: Box::new(fault) }
     }
 }
 

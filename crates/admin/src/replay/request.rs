@@ -169,9 +169,10 @@ impl Request {
     /// filter at all is checked when the request is carried out.
     pub fn parse(table: Scope, verb: Verb, fields: &Map<String, Value>) -> Result<Self, RequestError> {
         let known = Self::fields(table, verb);
-        // A preview may be far too long for the log.
-        let logged = fields.iter().filter(|(name, _)| *name != "confirm");
-        let logged = logged.map(|(name, value)| (name.clone(), value.clone())).collect();
+        // A preview may be far too long for the log, and the text of an error may quote a payload.
+        let mut logged = fields.clone();
+        logged.remove("confirm");
+        logged.entry("error").and_modify(|error| *error = "…".into());
         let mut request = Self { given: Value::Object(logged).to_string(), ..Self::default() };
         for (name, value) in fields {
             if !known.contains(&name.as_str()) {

@@ -283,7 +283,7 @@ impl<'a> Walk<'a> {
             } else {
                 self.act(&mut journal.done, caller, progress).await
             };
-            result.map_err(|fault| RequestError::Database { done: journal.done, fault })?;
+            result.map_err(|fault| RequestError::Database { done: journal.done, fault: Box::new(fault) })?;
         }
         let WebhookCounts { repeats, filtered, refused, .. } = self.webhook_counts;
         let handled = journal.done + repeats + filtered + refused;
@@ -523,7 +523,7 @@ impl<'a> Walk<'a> {
 }
 
 /// All client libraries store these words in `last_error`, also those of earlier releases.
-const ENDED_TRANSACTION: &str = "ended the worker's transaction";
+pub(crate) const ENDED_TRANSACTION: &str = "ended the worker's transaction";
 
 enum LeftBecause {
     NoMatch,

@@ -90,6 +90,7 @@ impl BodyTransform for BatchTransform {
         Err(Fault {
             is_too_large,
             ..Fault::new(class, FaultCode::Transform, format!("batch.transform failed: {reason}"))
+                .summarized("batch.transform failed")
         })
     }
 }

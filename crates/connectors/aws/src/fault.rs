@@ -130,6 +130,9 @@ impl Error {
             Kind::Failed | Kind::Unknown => (Class::Ambiguous, "no_response", "did not confirm the request"),
         };
         let mut fault = Fault::new(class, code, redact(&format!("{target} {what}: {}", self.reason)));
+        if self.may_blame_a_message() {
+            fault = fault.summarized(format!("{target} {what}"));
+        }
         fault.is_outage = class == Class::Ambiguous;
         if matches!(class, Class::Transient | Class::Ambiguous) {
             fault.signal = queuebox_core::Signal::FailedTogether;

@@ -108,6 +108,9 @@ impl Error {
         };
         let mut fault =
             Fault::new(class, code, format!("{target} {what}{}: {}", self.about_login(target), self.reason));
+        if class == Class::Refused {
+            fault = fault.summarized(format!("{target} {what}"));
+        }
         fault.is_too_large = self.kind == Kind::TooLarge;
         if class == Class::Ambiguous {
             fault.is_outage = true;

@@ -122,6 +122,30 @@ fn limit_text(limit: Option<u64>) -> String {
     limit.map_or_else(String::new, |limit| format!(" (max.message.bytes = {limit})"))
 }
 
+/// What is said instead of an error that names a topic, which a template may have taken from the message.
+fn summary(fault: &KafkaFault) -> Option<String> {
+    use KafkaFault as F;
+    Some(match fault {
+        F::InvalidTopic { .. } => "the Kafka topic of the message is invalid".to_owned(),
+        F::TooLarge { size, limit, .. } => {
+            format!("the message has {size} bytes, which is too large for its topic{}", limit_text(*limit))
+        }
+        F::TopicMissing { declared: false, servers, .. } => {
+            format!("the topic of the message does not exist on {servers}")
+        }
+        F::NotAuthorized { declared: false, servers, .. } => {
+            format!("no permission to write to the topic of the message on {servers}")
+        }
+        F::Rejected { reason, .. } => format!("the broker did not store the message: {reason}"),
+        F::Unstorable { reason, .. } => format!("the broker refuses this message: {reason}"),
+        F::TimedOut { waited_ms, .. } => format!("no acknowledgement within {waited_ms} ms"),
+        F::Lost { reason, .. } => format!("no acknowledgement: {reason}"),
+        F::TopicMissing { declared: true, .. } | F::NotAuthorized { declared: true, .. } => return None,
+        F::EmptyTopic | F::InvalidKey(_) | F::Closed => return None,
+        F::Login { .. } | F::Unreachable { .. } | F::Client { .. } | F::QueueFull { .. } => return None,
+    })
+}
+
 /// Decides what each error means.
 pub fn classify(fault: &KafkaFault) -> Fault {
     use KafkaFault as F;
@@ -145,6 +169,9 @@ pub fn classify(fault: &KafkaFault) -> Fault {
         F::Closed => (Class::NotConnected, FaultCode::Other("closed")),
     };
     let mut answer = Fault::new(class, code, redact(&fault.to_string()));
+    if let Some(summary) = summary(fault) {
+        answer = answer.summarized(redact(&summary));
+    }
     if matches!(fault, F::Rejected { .. } | F::TimedOut { .. } | F::Lost { .. }) {
         answer.signal = queuebox_core::Signal::FailedTogether;
     }

@@ -140,6 +140,26 @@ impl From<NoSession> for Error {
     }
 }
 
+/// What is said instead of an error that names a subject or a header, which may have come from the message.
+fn summary(error: &Error) -> Option<String> {
+    Some(match error {
+        Error::Uncarriable { .. } => "NATS does not allow the subject or a header of the message".to_owned(),
+        Error::NoStream { is_fixed: false, .. } => {
+            "no stream has the subject of the message (or JetStream is off for this account)".to_owned()
+        }
+        Error::NoLeader { reason, .. } => format!("cannot deliver messages: {reason}"),
+        Error::Forbidden { .. } => "publishing to the subject of the message is forbidden".to_owned(),
+        Error::Nacked { reason, .. } => format!("the stream refused the message: {reason}"),
+        Error::Lost { reason, .. } => format!("the message was sent, but not acknowledged: {reason}"),
+        Error::NoAck { after, .. } => {
+            format!("the message was sent, but not acknowledged within {} ms", after.as_millis())
+        }
+        Error::Secret { .. } | Error::Servers(_) | Error::Tls(_) | Error::Unreachable { .. } => return None,
+        Error::Login { .. } | Error::Consumer { .. } | Error::NoStream { is_fixed: true, .. } => return None,
+        Error::EmptySubject | Error::TooLarge { .. } | Error::Deaf | Error::NotSent(_) | Error::Stale => return None,
+    })
+}
+
 /// What an error means for the message (contract 7.5). Only errors that certainly happen before the first byte of the
 /// message is sent are [`Class::NotConnected`].
 pub fn classify(error: &Error) -> Fault {
@@ -168,7 +188,10 @@ pub fn classify(error: &Error) -> Fault {
         error,
         Error::NoLeader { .. } | Error::NoAck { .. } | Error::Deaf | Error::Nacked { is_outage: true, .. }
     );
-    let fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
+    let mut fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
+    if let Some(summary) = summary(error) {
+        fault = fault.summarized(redact(&summary));
+    }
     if trips { fault.tripping() } else { fault }
 }
 

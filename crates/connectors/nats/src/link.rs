@@ -163,7 +163,8 @@ impl Shared {
                 if let Some(denied) = Denied::parse(text) {
                     self.record(denied, text);
                 }
-                tracing::warn!(error = %text, "the NATS server reports an error");
+                // The server puts a subject into quotes, and that may have come from a message.
+                tracing::warn!(error = text.split('"').next(), "the NATS server reports an error");
             }
             _ => {}
         }

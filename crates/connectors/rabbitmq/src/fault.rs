@@ -150,6 +150,35 @@ impl From<NoSession> for Error {
     }
 }
 
+/// What is said instead of an error that names an exchange, a routing key or a header, which may have come from the
+/// message. The broker's own reasons repeat these.
+fn summary(error: &Error) -> Option<String> {
+    Some(match error {
+        Error::Exchange { declared: false, .. } => {
+            "the exchange of the message is missing, or has another type".to_owned()
+        }
+        Error::TooLong { bytes, limit, .. } => {
+            format!("a part of the message has {bytes} bytes, but AMQP allows at most {limit}")
+        }
+        Error::Returned { code, text, .. } => {
+            format!("unroutable, returned by RabbitMQ with {code} {text}: no queue is bound for its routing key")
+        }
+        Error::Nacked { .. } => "RabbitMQ could not store the message in a queue (nack); it is full or down".to_owned(),
+        Error::Rejected { .. } => "RabbitMQ refuses the message".to_owned(),
+        Error::Lost { .. } => "the message was sent, but not confirmed, because its channel has ended".to_owned(),
+        Error::NoConfirm { after, .. } => {
+            format!(
+                "the message was sent, but not confirmed within {} ms; a queue may have lost its quorum",
+                after.as_millis()
+            )
+        }
+        Error::Secret { .. } | Error::Url(_) | Error::Tls(_) | Error::Unreachable { .. } => return None,
+        Error::Login { .. } | Error::Blocked { .. } | Error::Exchange { declared: true, .. } => return None,
+        Error::Queue { .. } | Error::EmptyExchange | Error::Property(_) | Error::TooLarge { .. } => return None,
+        Error::NotSent(_) | Error::Stale => return None,
+    })
+}
+
 /// What an error means for the message (contract 7.5). Only an error that is certain to come before the first byte of the
 /// message is [`Class::NotConnected`].
 pub fn classify(error: &Error) -> Fault {
@@ -176,7 +205,10 @@ pub fn classify(error: &Error) -> Fault {
         Error::NoConfirm { .. } => (Class::Ambiguous, FaultCode::Timeout, true),
     };
     let is_outage = matches!(error, Error::Nacked { .. } | Error::NoConfirm { .. });
-    let fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
+    let mut fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
+    if let Some(summary) = summary(error) {
+        fault = fault.summarized(redact(&summary));
+    }
     if trips { fault.tripping() } else { fault }
 }
 

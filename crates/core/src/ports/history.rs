@@ -333,10 +333,10 @@ pub enum Edit<'a> {
 /// What [`MessageHistory::search`] looks for.
 #[derive(Debug, Clone, Default)]
 pub struct Search {
-    /// Rows whose id begins with this text, or whose topic, key, destination, source, event type, idempotency key, last error,
-    /// trace context or headers contain it, in any case. Empty = every row.
+    /// Rows whose id begins with this text, or whose topic, key, destination, source, event type, idempotency key, trace
+    /// context or headers contain it, in any case. Empty = every row.
     pub text: String,
-    /// Also rows whose payload contains the text.
+    /// Also rows whose payload or last error contains the text.
     pub in_payloads: bool,
     /// A store that searches in the memory of this process skips larger payloads, and headers above [`headers_max`].
     pub payload_max: u64,
@@ -360,8 +360,9 @@ impl Search {
     pub fn names(&self, row: &HistoryRow) -> bool {
         let text = self.text.to_lowercase();
         let names = [&row.topic, &row.key, &row.destination, &row.source, &row.event_type, &row.idempotency_key];
+        let error = self.in_payloads.then_some(&row.last_error);
         row.id.to_string().starts_with(&text)
-            || names.into_iter().chain([&row.last_error]).flatten().any(|column| column.to_lowercase().contains(&text))
+            || names.into_iter().chain(error).flatten().any(|column| column.to_lowercase().contains(&text))
     }
 
     /// Trace context, headers or payload say it.

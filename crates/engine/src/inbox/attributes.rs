@@ -279,7 +279,7 @@ impl Reader {
                 unfinished.get_or_insert_with(|| format!("{field}: {error}"));
             }
             Err(error) if self.warnings.may(field) => {
-                tracing::warn!(source = config.name, field, %error, "expression failed, trying the next one");
+                tracing::warn!(source = config.name, field, error = %error.text(), "expression failed, trying the next one");
             }
             _ => {}
         }
@@ -293,8 +293,8 @@ impl Reader {
         let Some(text) = given.map(str::to_owned).or(at_path) else { return received.published_at_us };
         let time = publish_time::parse(&text);
         if time.is_none() && self.warnings.may("scheduledAt") {
-            let text: String = text.chars().take(60).collect();
-            tracing::warn!(source = config.name, text, "invalid publish time, using the time received");
+            tracing::warn!(source = config.name, "invalid publish time, using the time received");
+            tracing::debug!(source = config.name, "the invalid publish time: {text:.60}");
         }
         time
     }

@@ -127,9 +127,9 @@ impl RelayParts {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RelayHealth {
     /// Why the last pass failed; `None` = it did not.
-    pub failure: Option<String>,
+    pub failure: Option<queuebox_core::ErrorText>,
     /// A row that the database refuses to forward, why, and how many more there are.
-    pub refused: Option<String>,
+    pub refused: Option<queuebox_core::ErrorText>,
     /// Sources that are not configured any more, of which rows without a stored topic stay `pending`.
     pub unknown_sources: BTreeSet<String>,
 }
@@ -280,7 +280,7 @@ impl Relay {
             tracing::warn!(%fault, "cannot forward inbox messages, retrying");
         }
         self.health.send_if_modified(|health| {
-            let failure = Some(fault.to_string());
+            let failure = Some(fault.text());
             let changed = health.failure != failure;
             health.failure = failure;
             changed
@@ -477,7 +477,7 @@ impl Relay {
     async fn refused(&mut self, holding: &InboxAssignment, row: &PushRow, fault: &Fault) -> Result<bool, Fault> {
         self.parts.observer.observe(&InboxEvent::ForwardFailed { fault });
         if row.crashes + 1 >= self.config.max_crashes {
-            return self.dead_letter(holding, row, DeadCode::Forward, &fault.detail).await;
+            return self.dead_letter(holding, row, DeadCode::Forward, fault.whole()).await;
         }
         self.refused.add(row, fault, Instant::now() + 2 * PARKED_FOR);
         if !self.set_aside(holding, row, None).await? {
@@ -500,7 +500,7 @@ impl Relay {
         let is_dead = self.set_aside(holding, row, Some(&code.because(reason))).await?;
         if is_dead {
             self.refused.remove(row.id);
-            tracing::warn!(inbox_id = %row.id, source = row.source, code = code.as_str(), reason, "inbox message is a dead letter");
+            tracing::warn!(inbox_id = %row.id, source = row.source, code = code.as_str(), "inbox message is a dead letter");
         }
         Ok(is_dead || self.parked.rows.contains_key(&row.id))
     }
@@ -524,7 +524,6 @@ impl Relay {
                     tracing::warn!(
                         inbox_id = %row.id,
                         source = row.source,
-                        error,
                         %fault,
                         "the database rejects an update of an inbox message; it stays pending and blocks later messages of its aggregate"
                     );

@@ -87,7 +87,7 @@ pub enum InboxEvent<'a> {
         source: &'a str,
         /// The dead letter.
         id: Uuid,
-        /// A clause that says why it may be another message. It names fields, but no values.
+        /// A clause that says why it may be another message. It quotes nothing of the message.
         difference: &'a str,
     },
     /// A webhook has passed `auth`, and was refused for its content.
@@ -95,9 +95,7 @@ pub enum InboxEvent<'a> {
         /// Name of the source.
         source: &'a str,
         /// What the sender was told.
-        reason: &'a str,
-        /// Whether the reason may contain a part of the body, so that only users with a login may see it.
-        quotes_body: bool,
+        reason: &'a queuebox_core::ErrorText,
         /// Whether it is kept as a dead letter.
         is_kept: bool,
     },

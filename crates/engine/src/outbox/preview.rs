@@ -47,10 +47,10 @@ impl Stop {
 
     fn of(failure: Failure) -> Self {
         match failure {
-            Failure::Attempt(fault) => Self::failed(&fault.code.name(), fault.detail),
+            Failure::Attempt(fault) => Self::failed(&fault.code.name(), fault.whole()),
             Failure::Stale => Self::of(Failure::Attempt(queuebox_core::Fault::stale())),
             Failure::NoMemory => Self::failed("memory", "other requests use the memory".to_owned()),
-            Failure::Dead(code, reason) => Self::failed(code.as_str(), reason),
+            Failure::Dead(code, reason) => Self::failed(code.as_str(), reason.whole()),
         }
     }
 }

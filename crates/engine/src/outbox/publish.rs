@@ -4,7 +4,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use queuebox_core::{
-    Class, Fault, FaultCode, cloud_events, headers,
+    Class, ErrorText, Fault, FaultCode, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
     ports::{Delivery, destination::Freshness, outbox::FRESH_FOR},
     standard_headers::is_stale_digest,
@@ -22,6 +22,7 @@ use super::{
 use crate::{
     condition,
     config::{DestinationConfig, RelayConfig, Route},
+    expression::EvaluationError,
     memory::MemoryLimit,
     metrics::Metrics,
     spans::{self, Begin, Span, Step, Tracer},
@@ -83,7 +84,7 @@ impl Publisher {
             match &result {
                 _ if index >= progress.messages.max(1) => spans::end(span, Some("left for a later batch")),
                 Ok(_) => spans::end(span, None),
-                Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.summary())),
+                Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.label())),
                 Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
                 Err(Failure::Stale) => spans::end(span, Some("read again before it is sent")),
                 Err(Failure::NoMemory) => spans::end(span, Some("postponed for lack of memory")),
@@ -103,7 +104,7 @@ impl Publisher {
         }
         let last = routes.pop().map_or(first, |(route, _)| route);
         let found = condition::first_match(&routes, &row.into()).await;
-        Ok(found.map_err(|why| Failure::Dead(DeadCode::Condition, why))?.unwrap_or(last))
+        Ok(found.map_err(|why| Failure::Dead(DeadCode::Condition, ErrorText::quoting("it has failed", why)))?.unwrap_or(last))
     }
 
     /// Whether a route with a condition drops a row that earlier routes may have sent here. If the conditions cannot
@@ -123,7 +124,7 @@ impl Publisher {
             && self.relay.routes.iter().any(|route| route.destinations.is_empty())
             && Box::pin(self.is_dropped_now(&row)).await
         {
-            return Err(Failure::Dead(DeadCode::Cancelled, routing::DROPPED_LATER.to_owned()));
+            return Err(Failure::Dead(DeadCode::Cancelled, routing::DROPPED_LATER.into()));
         }
         if self.has_conditions {
             route = Box::pin(self.among_conditions(&row, route)).await?;
@@ -165,7 +166,7 @@ impl Publisher {
                 let on_error = if fault.class == Class::Refused { OnError::Dead } else { OnError::Fail };
                 self.metrics.transform_failed(on_error.as_str());
                 if on_error == OnError::Dead && !fault.is_too_large {
-                    return Failure::Dead(DeadCode::Transform, fault.detail);
+                    return Failure::Dead(DeadCode::Transform, fault.text());
                 }
             }
             Failure::Attempt(fault)
@@ -282,11 +283,11 @@ impl Publisher {
             Payload::Null => {
                 return Err(Failure::Dead(
                     DeadCode::Refused,
-                    queuebox_core::message::unreadable("the payload is NULL"),
+                    queuebox_core::message::unreadable("the payload is NULL").into(),
                 ));
             }
             Payload::Unreadable(reason) => {
-                return Err(Failure::Dead(DeadCode::Refused, queuebox_core::message::unreadable(&reason)));
+                return Err(Failure::Dead(DeadCode::Refused, queuebox_core::message::unreadable(&reason).into()));
             }
             Payload::TooLarge(size) => {
                 let max = self.relay.outbox.max_payload_bytes;
@@ -296,7 +297,7 @@ impl Publisher {
                     "increase it, or send a reference instead of the data"
                 };
                 let why = format!("the payload has {size} bytes, but outbox.maxPayloadSize is {max}: {advice}");
-                return Err(Failure::Dead(DeadCode::Refused, why));
+                return Err(Failure::Dead(DeadCode::Refused, why.into()));
             }
         };
         let mut headers = headers::parse(&row.headers).map_err(Failure::Attempt)?;
@@ -313,7 +314,8 @@ impl Publisher {
         let has_digest = headers.iter().any(|(name, _)| is_stale_digest(name, named()));
         let received_body = (has_digest && headers::last(&headers, "x-inbox-id").is_some()).then(|| payload.clone());
         for stage in [&route.transform, &self.destination.transform].into_iter().flatten() {
-            format.demand_json("the transform").map_err(|why| Failure::Dead(DeadCode::Transform, why))?;
+            let not_json = |why| Failure::Dead(DeadCode::Transform, ErrorText::quoting("the payload is not JSON", why));
+            format.demand_json("the transform").map_err(not_json)?;
             let variables = transform::variables(id, &row.topic, row.attempt, row.created_at_us)
                 .with_key(row.key.as_deref())
                 .with_headers(&headers);
@@ -322,11 +324,13 @@ impl Publisher {
             if !matches!(staged, Staged::Output(_, None)) {
                 self.metrics.transform_failed(stage.on_error.as_str());
             }
-            let why = |error| format!("transform failed: {error}");
+            let why = |error: EvaluationError| error.text().map(|text| format!("transform failed: {text}"));
             payload = match staged {
                 Staged::Output(output, _) => output,
                 Staged::Failed(error) => {
-                    return Err(Failure::Attempt(Fault::transient(FaultCode::Transform, why(error))));
+                    let why = why(error);
+                    let fault = Fault::transient(FaultCode::Transform, why.whole()).summarized(why.summary());
+                    return Err(Failure::Attempt(fault));
                 }
                 Staged::Dead(error) => return Err(Failure::Dead(DeadCode::Transform, why(error))),
             };

@@ -171,7 +171,10 @@ async fn what_keeps_messages_from_being_stored_is_known() {
     });
     tokio::time::sleep(Duration::from_secs(5)).await;
     let problem = storing.problem().unwrap();
-    assert!(problem.reason.contains("lock") && problem.since.elapsed() >= Duration::from_secs(5), "{problem:?}");
+    assert!(
+        problem.reason.summary().contains("lock") && problem.since.elapsed() >= Duration::from_secs(5),
+        "{problem:?}"
+    );
     unlocked.notify_one();
     waiting.await.unwrap();
     assert_eq!(storing.problem(), None);
@@ -183,7 +186,7 @@ async fn what_keeps_messages_from_being_stored_is_known() {
         tokio::time::sleep(Duration::from_secs(60)).await;
     }
     let problem = storing.problem().unwrap();
-    assert_eq!((problem.reason.as_str(), problem.since), ("disk full", begun));
+    assert_eq!((problem.reason.whole(), problem.since), ("disk full", begun));
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(storing.problem(), None, "nobody tries any more");
 }

@@ -271,7 +271,7 @@ async fn row_that_cannot_be_marked_dead_stops_no_other() {
     world.settle().await;
     assert_eq!(world.topics(), ["t"]);
     assert_eq!(world.health.borrow().failure, None);
-    assert!(world.health.borrow().refused.as_ref().is_some_and(|refused| refused.ends_with("; 1 more")));
+    assert!(world.health.borrow().refused.as_ref().is_some_and(|refused| refused.summary().ends_with("; 1 more")));
     world.inbox.refuses_updates.store(false, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(world.states(), [State::Dead, State::Dead, State::Processed]);
@@ -348,7 +348,8 @@ async fn row_that_a_trigger_resets_is_named_and_ends_as_a_dead_letter() {
     for topic in ["reset", "other"] {
         world.inbox.insert(NewInboxRow { topic: Some(topic.into()), ..push_row(topic) });
     }
-    let named = world.health.wait_for(|health| health.refused.as_ref().is_some_and(|why| why.contains("a trigger")));
+    let named =
+        world.health.wait_for(|health| health.refused.as_ref().is_some_and(|why| why.whole().contains("a trigger")));
     tokio::time::timeout(Duration::from_secs(5), named).await.unwrap().unwrap();
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert_eq!(world.states(), [State::Dead, State::Processed]);

@@ -29,7 +29,7 @@ impl MysqlStore {
                 Ok(done) if done.rows_affected() == 0 => {}
                 Ok(_) => tracing::error!(?table, id, reason, "cannot read a message; it is a dead letter"),
                 Err(error) => {
-                    tracing::error!(?table, id, reason, %error, "cannot read a message; skipping it");
+                    tracing::error!(?table, id, reason, error = %crate::error::classify(&error), "cannot read a message; skipping it");
                     if !error.is_of_one_row() {
                         return;
                     }

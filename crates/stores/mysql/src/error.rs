@@ -31,6 +31,21 @@ impl errors::Driver for Mysql {
         number(error).map_or_else(|| errors::text(error), |number| format!("error {number}: {}", errors::text(error)))
     }
 
+    fn summary(error: &sqlx::Error) -> Option<String> {
+        let number = number(error)?;
+        // A trigger can choose its number, but then keeps the state of user-defined errors.
+        let is_raised = number == 1644 || errors::code(error).is_some_and(|state| state.starts_with("45"));
+        match by_number(number).1 {
+            _ if is_raised => Some(format!("error {number}: {}", errors::RAISED)),
+            // These name only a column.
+            _ if matches!(number, 1264 | 1265 | 1406) => None,
+            FaultCode::UniqueViolation | FaultCode::Collation | FaultCode::Other("value" | "server") => {
+                errors::before_quotes(&Self::text(error))
+            }
+            _ => None,
+        }
+    }
+
     fn classify(error: &sqlx::Error) -> (Class, FaultCode) {
         number(error).map_or_else(|| errors::by_driver(error), by_number)
     }

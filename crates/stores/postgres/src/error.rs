@@ -29,6 +29,28 @@ impl errors::Driver for Postgres {
         errors::text(error)
     }
 
+    /// The server's own messages name objects. Only those about a value quote it, and a function can say anything.
+    fn summary(error: &sqlx::Error) -> Option<String> {
+        let answer = error.as_database_error()?.try_downcast_ref::<sqlx::postgres::PgDatabaseError>()?;
+        let code = answer.code();
+        let function =
+            answer.r#where().and_then(|context| context.lines().rfind(|it| it.starts_with("PL/pgSQL function ")));
+        // Such blocks are those of our migrations.
+        let function = function.filter(|line| !line.starts_with("PL/pgSQL function inline_code_block "));
+        // A function may build a statement from values.
+        let is_of_statement = code.starts_with("42") && code != "42501";
+        let what = match code.get(..2) {
+            Some("22") => "a value is not valid",
+            _ if function.is_some() && answer.routine() == Some("exec_stmt_raise") => errors::RAISED,
+            _ if function.is_some() && is_of_statement => "a statement is not valid",
+            Some("P0") if function.is_some() => errors::RAISED,
+            // Functions in other languages.
+            Some("38" | "39") => errors::RAISED,
+            _ => return None,
+        };
+        Some(format!("{what} ({code}){}", function.map(|line| format!(" in {line}")).unwrap_or_default()))
+    }
+
     fn classify(error: &sqlx::Error) -> (Class, FaultCode) {
         errors::code(error).map_or_else(|| errors::by_driver(error), |code| by_sqlstate(&code))
     }

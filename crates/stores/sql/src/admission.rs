@@ -181,7 +181,7 @@ pub async fn insert_together<D: Driver, S: PlainInsert<D>>(
         // The row that it met may be deleted since, so the sender must try again.
         let may_pass = error.is_duplicate();
         let fault: Fault = error.into();
-        if may_pass { Fault::transient(FaultCode::UniqueViolation, fault.detail) } else { fault }
+        if may_pass { Fault { class: Class::Transient, code: FaultCode::UniqueViolation, ..fault } } else { fault }
     })
 }
 

@@ -28,6 +28,9 @@ pub trait Driver: fmt::Debug {
     /// One line for users.
     fn text(error: &Self::Error) -> String;
 
+    /// What is said instead, if that line may quote a row or the words of a trigger.
+    fn summary(error: &Self::Error) -> Option<String>;
+
     /// What it means, and a stable name for that. Decided by the code alone, never by text.
     fn classify(error: &Self::Error) -> (Class, FaultCode);
 
@@ -225,7 +228,23 @@ pub fn classify<D: Driver>(error: &Error<D>) -> Fault {
         _ if code == FaultCode::Permission => redact(&format!("{error}; {}", D::RIGHTS)),
         _ => redact(&error.to_string()),
     };
-    Fault::new(class, code, text)
+    let summary = if let Error::Sql(error) = error { D::summary(error) } else { None };
+    with_summary(Fault::new(class, code, text), summary.map(|summary| format!("{}: {}", D::NAME, redact(&summary))))
+}
+
+/// Gives a fault its summary, if it needs one. A refused update leaves no row with the whole text, so the debug log has it.
+pub fn with_summary(fault: Fault, summary: Option<String>) -> Fault {
+    let Some(summary) = summary else { return fault };
+    tracing::debug!("the database has refused a statement: {fault}");
+    fault.summarized(summary)
+}
+
+/// The summary of an error that a trigger has raised.
+pub const RAISED: &str = "a trigger has raised an error";
+
+/// The beginning of a server's text, if it goes on with a quotation. Servers put the values of a row into quotes.
+pub fn before_quotes(text: &str) -> Option<String> {
+    text.split_once(['\'', '"']).map(|(start, _)| format!("{start}…"))
 }
 
 /// What an error of sqlx means that is not the server's.

@@ -364,6 +364,10 @@ mod tests {
             error.to_string()
         }
 
+        fn summary(_: &sqlx::Error) -> Option<String> {
+            None
+        }
+
         fn classify(_: &sqlx::Error) -> (Class, FaultCode) {
             (Class::Transient, FaultCode::Other(""))
         }

@@ -87,13 +87,17 @@ pub fn classify(error: &sqlx::Error) -> Fault {
         },
     };
     let detail = if advice.is_empty() { format!("SQLite: {text}") } else { format!("SQLite: {text}; {advice}") };
-    Fault::new(class, name, detail)
+    let summary = match name {
+        FaultCode::Raised => Some(format!("SQLite: {}", errors::RAISED)),
+        FaultCode::Other("sqlite") => errors::before_quotes(&detail),
+        _ => None,
+    };
+    errors::with_summary(Fault::new(class, name, detail), summary)
 }
 
 /// The same for the first connection, with the file's name.
 pub(crate) fn opening(path: &Path, error: &sqlx::Error) -> Fault {
-    let fault = classify(error);
-    Fault { detail: format!("{}: {}", path.display(), fault.detail), ..fault }
+    classify(error).reworded(|text| format!("{}: {text}", path.display()))
 }
 
 #[cfg(test)]

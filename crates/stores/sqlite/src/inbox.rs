@@ -257,7 +257,7 @@ impl SqliteStore {
         match sqlx::query(self.sql(END_UNREADABLE)).bind(row).bind(error).execute(session.connection()).await {
             Ok(_) => tracing::error!(reason, "cannot read an inbox message; it is a dead letter"),
             Err(error) if is_refused(&error) => {
-                tracing::error!(reason, %error, "cannot read an inbox message; skipping it")
+                tracing::error!(reason, error = %classify(&error), "cannot read an inbox message; skipping it")
             }
             Err(error) => return Err(classify(&error)),
         }

@@ -111,7 +111,7 @@ impl SqliteStore {
                 ),
                 // The table itself refuses the update: the row stays, and the others go on.
                 Err(error) if classify::is_refused(&error) => {
-                    tracing::error!(id = one.id, reason = one.reason, %error, "cannot read an outbox message; skipping it");
+                    tracing::error!(id = one.id, reason = one.reason, error = %classify(&error), "cannot read an outbox message; skipping it");
                 }
                 Err(error) => return Err(classify(&error)),
             }

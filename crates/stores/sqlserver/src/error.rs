@@ -51,6 +51,17 @@ impl errors::Driver for SqlServer {
         redact(&text)
     }
 
+    fn summary(error: &Driver) -> Option<String> {
+        let number = error.code()?;
+        match Self::classify(error).1 {
+            FaultCode::Raised => Some(format!("error {number}: {}", errors::RAISED)),
+            FaultCode::Other("value") => Some(format!("error {number}: a value is not valid")),
+            FaultCode::Other("server") if number == BABELFISH => Some(format!("error {number}")),
+            FaultCode::Other("server") => errors::before_quotes(&Self::text(error)),
+            _ => None,
+        }
+    }
+
     fn classify(error: &Driver) -> (Class, FaultCode) {
         if babelfish_says(error, "invalid input syntax for type") || babelfish_says(error, "is out of range for type") {
             return (Class::Refused, FaultCode::Other("value"));

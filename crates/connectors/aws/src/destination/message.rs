@@ -148,7 +148,7 @@ mod tests {
     fn refusal(config: &DestinationConfig, delivery: &Delivery) -> Option<String> {
         let fault = Message::new(config, delivery, None).err()?.fault(&config.target);
         assert_eq!(fault.class, queuebox_core::Class::Refused);
-        Some(fault.detail)
+        Some(fault.whole().to_owned())
     }
 
     fn with_headers(headers: &[(&str, &str)]) -> Delivery {

@@ -101,6 +101,7 @@ impl Rule<'_> {
         } else if self.url.is_none() && status.is_redirection() {
             detail.push_str(" (redirects are never followed)");
         }
+        let summary = status_name(status);
         let body = match body {
             Ok(kept) => kept.redacted(self.body_bytes_max, &self.secrets),
             Err(reason) => reason.clone(),
@@ -113,11 +114,11 @@ impl Rule<'_> {
         if self.permanent.iter().any(|rule| rule.covers(status)) {
             // The manifest blames the message for this status, however many messages get it.
             let signal = if matches!(signal, Signal::Rejected(_)) { Signal::None } else { signal };
-            return Fault { is_too_large, signal, ..Fault::new(Class::Refused, code, detail) };
+            return Fault { is_too_large, signal, ..Fault::new(Class::Refused, code, detail).summarized(summary) };
         }
         let throttled = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
         let class = if throttled { Class::Throttled } else { Class::Transient };
-        let mut fault = Fault::new(class, code, detail);
+        let mut fault = Fault::new(class, code, detail).summarized(summary);
         if throttled {
             fault.retry_after = retry_after(&head.headers, jiff::Timestamp::now().into());
         }

@@ -98,7 +98,7 @@ fn column(row: &Endpoint) -> Result<Vec<(String, String)>, Fault> {
 pub fn examine_endpoint(signatures: &Signatures, taken: &[&str], row: &Endpoint) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Err(fault) = signing(&Arc::new(signatures.clone()), row) {
-        warnings.push(fault.detail);
+        warnings.push(fault.whole().to_owned());
     } else if let Ok(Keys { standard, hmac }) = Keys::of(signatures, &row.secret) {
         if standard.iter().chain(&hmac).any(|key| key.len() < KEY_BYTES_MIN) {
             warnings.push(format!("the secret is too short: a key should have at least {KEY_BYTES_MIN} bytes"));
@@ -111,7 +111,7 @@ pub fn examine_endpoint(signatures: &Signatures, taken: &[&str], row: &Endpoint)
     let standard = Vec::from_iter(Protocol::Http.headers().map(|it| it.name));
     let ours = [&standard, taken, &signatures.headers()].concat();
     let is_ours = |name: &String| is_hop_by_hop(name) || ours.iter().any(|it| it.eq_ignore_ascii_case(name));
-    let own = column(row).inspect_err(|fault| warnings.push(fault.detail.clone())).unwrap_or_default();
+    let own = column(row).inspect_err(|fault| warnings.push(fault.whole().to_owned())).unwrap_or_default();
     for name in own.iter().map(|(name, _)| name.to_lowercase()).filter(is_ours) {
         warnings.push(format!("an endpoint cannot set the header {name}, so that is ignored"));
     }

@@ -172,7 +172,9 @@ impl Customers {
             _ => {}
         }
         let signal = if fault.code == FaultCode::ConnectTimeout { Signal::TimedOut } else { Signal::Failed };
-        Fault { class: Class::Transient, signal, ..fault }
+        // The host of a customer is the application's data.
+        let summary = format!("no connection to the endpoint ({})", fault.code);
+        Fault { class: Class::Transient, signal, ..fault.summarized(summary) }
     }
 
     pub(super) fn close(&self) {

@@ -215,7 +215,7 @@ impl Endpoint {
         if self.is_secret && !self.shows_host {
             let secrets = self.secrets();
             let secrets: Vec<&str> = secrets.iter().map(AsRef::as_ref).collect();
-            fault.detail = redact_with(&fault.detail, &secrets);
+            fault = fault.reworded(|text| redact_with(text, &secrets));
         }
         fault
     }

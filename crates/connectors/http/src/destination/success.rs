@@ -72,7 +72,8 @@ pub(super) fn fault(reason: &str, head: &response::Parts, mut body: Kept, rule: 
     body.is_cut |= body.bytes.len() > rule.keep();
     body.bytes.truncate(rule.keep());
     let shown = body.redacted(rule.body_bytes_max, &rule.secrets);
-    let fault =
-        Fault::transient(FaultCode::SuccessWhen, format!("{}, but {reason}: {shown}", status_name(head.status)));
+    let status = status_name(head.status);
+    let fault = Fault::transient(FaultCode::SuccessWhen, format!("{status}, but {reason}: {shown}"))
+        .summarized(format!("{status}, but the response does not meet successWhen"));
     Fault { is_too_large, signal, status: Some(head.status.as_u16()), ..fault }
 }

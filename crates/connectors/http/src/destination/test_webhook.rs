@@ -57,9 +57,9 @@ fn sign(scheme: &Scheme, secret: &Secret, url: &mut Url, headers: &mut HeaderMap
     }
     let signing = Signing { signatures: Arc::new(signatures), secret: secret.clone(), previous: None };
     let target = Uri::try_from(url.as_str()).map_err(|error| format!("invalid URL: {error}"))?;
-    let target = signing.with_body_digest(target, headers, body).map_err(|fault| fault.detail)?;
+    let target = signing.with_body_digest(target, headers, body).map_err(|fault| fault.whole().to_owned())?;
     url.set_query(target.query());
-    signing.sign(headers, &Uuid::nil(), target.query(), body).map_err(|fault| fault.detail)
+    signing.sign(headers, &Uuid::nil(), target.query(), body).map_err(|fault| fault.whole().to_owned())
 }
 
 fn value(secret: &Secret) -> Result<Arc<str>, String> {

@@ -149,7 +149,7 @@ impl KafkaDestination {
             if let Some((code, problem)) =
                 self.partitions.of(record, self.config.settings.partitioner).as_ref().and_then(Partition::problem)
             {
-                (fault.code, fault.detail) = (code.into(), format!("{fault}; {problem}"));
+                fault = Fault { code: code.into(), ..fault.reworded(|text| format!("{text}; {problem}")) };
             }
         }
         Err(locate_outage(self, delivery, fault))

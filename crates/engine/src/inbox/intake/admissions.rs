@@ -420,6 +420,7 @@ fn with_answers(rows: Vec<NewInboxRow>, answers: Vec<Admitted>) -> Vec<Answered>
 }
 
 /// A row is refused for good only by what can never change; a trigger, say, may be taken away again.
+#[expect(clippy::result_large_err, reason = "the answer that it passes on holds a fault too")]
 fn for_good(answer: Admitted) -> Result<Admitted, Missed> {
     match answer {
         Admitted::Refused(fault) if fault.class != Class::Refused => Err(Missed { fault, is_suspect: true }),

@@ -167,7 +167,7 @@ impl Evidence {
         config: &SourceConfig,
         row: &NewInboxRow,
         stored: &StoredMessage,
-    ) -> Option<String> {
+    ) -> Option<queuebox_core::ErrorText> {
         let marks = Marks::of_row(config, stored);
         let clause = match (self.origin, &marks.content) {
             (KeyOrigin::Trusted, _) => return None,
@@ -187,12 +187,15 @@ impl Evidence {
                 }
                 Some([]) => return None,
                 Some(paths) => {
-                    return Some(format!("the key is the same, but the bodies differ in {}", paths.join(", ")));
+                    // Names of fields may be data, such as e-mail addresses.
+                    let clause = |fields: &str| format!("the key is the same, but the bodies differ in {fields}");
+                    let summary = clause("fields that its dead letter names");
+                    return Some(queuebox_core::ErrorText::quoting(summary, clause(&paths.join(", "))));
                 }
                 None => "the key is the same, but the bodies differ",
             },
         };
-        Some(clause.to_owned())
+        Some(clause.into())
     }
 
     fn event_type_differs(&self, stored: &Marks) -> bool {

@@ -39,7 +39,7 @@ pub(super) fn compare(config: &SourceConfig, candidate: &mut Candidate, stored: 
     let difference = match stored {
         Some(stored) => evidence.difference(config, &candidate.row, stored),
         None if evidence.content.is_empty() => None,
-        None => Some("the key is the same, but the bodies cannot be compared".to_owned()),
+        None => Some("the key is the same, but the bodies cannot be compared".into()),
     };
     let Some(difference) = difference else { return Compared::Repeat };
     if let Some(erased) = stored.filter(|stored| stored.is_erased) {
@@ -48,8 +48,9 @@ pub(super) fn compare(config: &SourceConfig, candidate: &mut Candidate, stored: 
     // A body that cannot be used keeps its code, so that a replay does not send it unasked.
     if candidate.row.dead.is_none() {
         let other = stored.map_or_else(|| "a deleted message".to_owned(), |stored| format!("message {}", stored.id));
-        candidate.row.dead = Some(DeadCode::DoubtfulRepeat.because(&format!("it may repeat {other}: {difference}")));
-        candidate.role = Role::DoubtfulRepeat { difference };
+        candidate.row.dead =
+            Some(DeadCode::DoubtfulRepeat.because(&format!("it may repeat {other}: {}", difference.whole())));
+        candidate.role = Role::DoubtfulRepeat { difference: difference.summary().to_owned() };
     }
     extend_by_content(candidate, evidence, &marks);
     if stored.is_none() {

@@ -136,7 +136,7 @@ impl SourceIntake {
         match transform.run(received.body.clone(), self.variables(&candidate.row, received)).await {
             Staged::Output(output, error) => {
                 if let Some(error) = error.filter(|_| self.warnings.may("transform")) {
-                    tracing::warn!(source = config.name, %error, "transform failed, storing the original body");
+                    tracing::warn!(source = config.name, error = %error.text(), "transform failed, storing the original body");
                 }
                 candidate.row.payload = output;
                 Prepared::Row(candidate)
@@ -320,7 +320,7 @@ pub(super) fn reduced(mut row: NewInboxRow, fault: &Fault) -> Option<NewInboxRow
         None => {
             row.payload = wrapped(&row.payload);
             row.format = Format::Json;
-            row.dead = Some(DeadCode::NotJson.because(&fault.detail));
+            row.dead = Some(DeadCode::NotJson.because(fault.whole()));
         }
         Some(error) if row.idempotency_key.starts_with(DIGEST) && error.starts_with(DeadCode::BadKey.as_str()) => {
             return None;
@@ -334,7 +334,7 @@ pub(super) fn reduced(mut row: NewInboxRow, fault: &Fault) -> Option<NewInboxRow
             row.topic = None;
             row.correlation_id = None;
             row.trace_parent = None;
-            row.dead = Some(DeadCode::BadKey.because(&fault.detail));
+            row.dead = Some(DeadCode::BadKey.because(fault.whole()));
         }
     }
     Some(row)

@@ -40,7 +40,8 @@ impl SourceIntake {
                 return;
             }
         }
-        self.writer.report_refusal(&redact(reason), false);
+        let reason = queuebox_core::ErrorText::quoting(summary(&self.config, kind, reason), redact(reason));
+        self.writer.report_refusal(&reason, false);
         self.writer.arrived(Arrival::Refused);
     }
 
@@ -101,16 +102,20 @@ impl SourceIntake {
     }
 }
 
-/// What the status of the worker says about a dead letter with this `error`, whose sender was told `reason`. It quotes
-/// nothing of the request, because `queuebox erase` reaches only the tables.
-fn without_content(config: &SourceConfig, kind: Refusal, reason: &str, error: &str) -> String {
-    let summary = match kind {
+/// Why a request was refused, without any of its content. Its sender was told `reason`.
+fn summary(config: &SourceConfig, kind: Refusal, reason: &str) -> String {
+    redact(match kind {
         Refusal::NotJson | Refusal::TooLarge | Refusal::TimedOut => reason,
         Refusal::BadAttribute if reason == no_key(config) => reason,
         Refusal::BadAttribute => "A value is missing or cannot be stored",
         Refusal::Transform => "The transform failed",
-    };
-    let summary = redact(summary);
+    })
+}
+
+/// What the status of the worker says about a dead letter with this `error`, whose sender was told `reason`. It quotes
+/// nothing of the request, because `queuebox erase` reaches only the tables.
+fn without_content(config: &SourceConfig, kind: Refusal, reason: &str, error: &str) -> String {
+    let summary = summary(config, kind, reason);
     if summary == error {
         return summary;
     }

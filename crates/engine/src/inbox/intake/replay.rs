@@ -15,15 +15,24 @@ use super::{
 use crate::ids::Ids;
 
 /// The HTTP Sources of a Relay, for replays. It needs no running worker.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub struct WebhookReplay {
     sources: HashMap<String, (SourceConfig, Arc<dyn Inbox>)>,
+    /// Replaces the reason of each refusal, which may quote the body.
+    stand_in: Option<&'static str>,
 }
 
 impl WebhookReplay {
     /// For these Sources, which store their messages in `inbox`.
     pub fn new(sources: Vec<SourceConfig>, inbox: Arc<dyn Inbox>) -> Self {
-        Self { sources: sources.into_iter().map(|source| (source.name.clone(), (source, inbox.clone()))).collect() }
+        let sources = sources.into_iter().map(|source| (source.name.clone(), (source, inbox.clone()))).collect();
+        Self { sources, stand_in: None }
+    }
+
+    /// The same for users who may not see payloads. They get `stand_in` instead of the reason of a refusal.
+    #[must_use]
+    pub fn hiding_reasons(&self, stand_in: &'static str) -> Self {
+        Self { stand_in: Some(stand_in), ..self.clone() }
     }
 
     /// Receives the request that a dead letter holds, and leaves the dead letter as it is.
@@ -36,7 +45,10 @@ impl WebhookReplay {
             return Admission::Refused { kind: Refusal::BadAttribute, reason };
         };
         let request = request_of(&intake.config, dead_letter);
-        Box::pin(intake.store_request(&request, intake.receipt())).await
+        match (Box::pin(intake.store_request(&request, intake.receipt())).await, self.stand_in) {
+            (Admission::Refused { kind, .. }, Some(reason)) => Admission::Refused { kind, reason: reason.to_owned() },
+            (admission, _) => admission,
+        }
     }
 
     /// Looks for the messages of an aggregate in the body that a dead letter holds, as a replay would read them.

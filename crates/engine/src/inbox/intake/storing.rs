@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::{Mutex, MutexGuard};
-use queuebox_core::{Fault, ports::Admitted};
+use queuebox_core::{ErrorText, Fault, ports::Admitted};
 use tokio::time::Instant;
 
 use super::admissions::Answered;
@@ -19,7 +19,7 @@ pub struct StoreProblem {
     /// Since when.
     pub since: Instant,
     /// Why.
-    pub reason: String,
+    pub reason: ErrorText,
 }
 
 /// The inserts of a worker. Clones share them.
@@ -38,7 +38,7 @@ struct Inserts {
 struct Failure {
     first: Instant,
     last: Instant,
-    reason: String,
+    reason: ErrorText,
 }
 
 impl Storing {
@@ -58,8 +58,7 @@ impl Storing {
             return Some(StoreProblem { since: failure.first, reason: failure.reason.clone() });
         }
         let oldest = inserts.under_way.values().next().filter(|began| began.elapsed() >= SLOW)?;
-        let reason =
-            "the database has not answered an insert; another transaction may hold a lock on the table".to_owned();
+        let reason = "the database has not answered an insert; another transaction may hold a lock on the table".into();
         Some(StoreProblem { since: *oldest, reason })
     }
 
@@ -83,7 +82,7 @@ impl Insert {
         let missed = answers.iter().find_map(|answered| answered.answer.as_ref().err());
         match missed {
             _ if is_stored => self.storing.lock().failure = None,
-            Some(missed) => self.failed(&missed.fault.detail),
+            Some(missed) => self.failed(missed.fault.text()),
             None => {}
         }
     }
@@ -92,17 +91,17 @@ impl Insert {
     pub(super) fn proven<T>(mut self, result: &Result<T, Fault>) {
         self.is_answered = true;
         if let Err(fault) = result {
-            self.failed(&fault.detail);
+            self.failed(fault.text());
         }
     }
 
-    fn failed(&self, reason: &str) {
+    fn failed(&self, reason: ErrorText) {
         let now = Instant::now();
         let mut inserts = self.storing.lock();
         let began = inserts.under_way.get(&self.number).copied().unwrap_or(now);
         let before = inserts.failure.take().filter(|failure| failure.last.elapsed() < FAILURE_LASTS);
         let first = before.map_or(began, |failure| failure.first);
-        inserts.failure = Some(Failure { first, last: now, reason: reason.to_owned() });
+        inserts.failure = Some(Failure { first, last: now, reason });
     }
 }
 
@@ -110,7 +109,8 @@ impl Drop for Insert {
     fn drop(&mut self) {
         if !self.is_answered {
             self.failed(
-                "the database did not answer an insert in time; another transaction may hold a lock on the table",
+                "the database did not answer an insert in time; another transaction may hold a lock on the table"
+                    .into(),
             );
         }
         self.storing.lock().under_way.remove(&self.number);

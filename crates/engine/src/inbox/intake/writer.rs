@@ -242,7 +242,8 @@ impl Writer {
     /// Decides about a row that this database will never take. A sender of HTTP is told so. Of a broker's message ever less
     /// is stored, until it is taken.
     fn refused(&self, candidate: &mut Candidate, fault: Fault, commit: Commit) -> Step {
-        let refusal = || Step::Done(Admission::Refused { kind: Refusal::BadAttribute, reason: fault.detail.clone() });
+        let refusal =
+            || Step::Done(Admission::Refused { kind: Refusal::BadAttribute, reason: fault.whole().to_owned() });
         if self.mode.takes_unstorable() && unstorable::store_as_bytes(candidate) {
             return Step::Changed;
         }
@@ -274,11 +275,13 @@ impl Writer {
                 if self.warnings.may("refused") {
                     tracing::warn!(inbox_id = %id, source, "refused webhook is kept as a dead letter");
                 }
-                self.report_refusal(reason, true);
+                self.report_refusal(&reason.as_str().into(), true);
                 self.arrived(Arrival::DeadLetter);
             }
             (role, Some(reason)) => {
-                tracing::warn!(inbox_id = %id, source, "received message is a dead letter: {reason}");
+                let code = DeadCode::of(reason).map(DeadCode::as_str).unwrap_or_default();
+                tracing::warn!(inbox_id = %id, source, "received message is a dead letter: {code}");
+                tracing::debug!(inbox_id = %id, "the whole error: {reason}");
                 // An invalid element was counted when it was found.
                 if !self.config.settings.keeps_invalid_elements {
                     self.count(&InboxEvent::Rejected(rejection_of(reason)));
@@ -297,7 +300,7 @@ impl Writer {
 
     pub(super) fn repeat(&self, candidate: &Candidate) -> Admission {
         if let Role::RefusedWebhook { reason, .. } = &candidate.role {
-            self.report_refusal(reason, true);
+            self.report_refusal(&reason.as_str().into(), true);
         } else {
             self.count(&InboxEvent::Duplicate);
         }
@@ -323,11 +326,8 @@ impl Writer {
         Admission::Duplicate
     }
 
-    /// Reports why a webhook was refused. Unless it is kept, only the reason for a missing key is sure to quote nothing
-    /// of its body.
-    pub(super) fn report_refusal(&self, reason: &str, is_kept: bool) {
-        let quotes_body = !is_kept && reason != prepare::no_key(&self.config);
-        self.count(&InboxEvent::WebhookRefused { source: &self.config.name, reason, is_kept, quotes_body });
+    pub(super) fn report_refusal(&self, reason: &queuebox_core::ErrorText, is_kept: bool) {
+        self.count(&InboxEvent::WebhookRefused { source: &self.config.name, reason, is_kept });
     }
 
     pub(super) fn count(&self, event: &InboxEvent<'_>) {

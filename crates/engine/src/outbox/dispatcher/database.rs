@@ -203,7 +203,7 @@ impl Dispatcher {
             tracing::warn!(code = %fault.code, "database error, retrying: {fault}");
         }
         self.parts.metrics.process_errors.inc();
-        self.pace.failed(fault.detail, now);
+        self.pace.failed(fault.text(), now);
         self.show_state(now);
     }
 }

@@ -40,7 +40,7 @@ pub struct Pace {
     pub look_at: Instant,
     pauses: Backoff,
     /// While the database fails: why, and the pauses between tries.
-    pub failing: Option<(String, Backoff)>,
+    pub failing: Option<(queuebox_core::ErrorText, Backoff)>,
     arrivals: Arrivals,
     /// The number of workers, as it follows from this one's share of the lanes.
     workers: f64,
@@ -182,7 +182,7 @@ impl Pace {
         self.look_at = self.look_at.min(next).min(scan_at.unwrap_or(self.look_at));
     }
 
-    pub fn failed(&mut self, why: String, now: Instant) {
+    pub fn failed(&mut self, why: queuebox_core::ErrorText, now: Instant) {
         let mut backoff = self.failing.take().map_or(Backoff::new(BACKOFF_FIRST, BACKOFF_MAX), |(_, backoff)| backoff);
         self.look_at = now + backoff.pause_without_jitter();
         self.failing = Some((why, backoff));

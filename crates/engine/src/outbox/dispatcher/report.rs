@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    ErrorText, Fault, LaneSet, Uuid,
     ending::Ending,
     message::{DeadCode, Position},
     ports::{
@@ -44,15 +44,21 @@ pub struct DispatcherState {
     /// Rows of the last minute that no route took.
     pub no_route_per_minute: u64,
     /// Why the last operation of the database failed, while it fails.
-    pub failing: Option<String>,
+    pub failing: Option<ErrorText>,
     /// A row that the database refuses to write, and why.
-    pub refused: Option<String>,
+    pub refused: Option<ErrorText>,
     /// Messages wait because another worker has newer routes.
     pub has_outdated_routes: bool,
     /// How long the oldest running statement has had no response.
     pub unanswered: Duration,
     /// The worker is short of processor time.
     pub is_busy: bool,
+}
+
+/// The error that a row gets. Its summary has the code of a dead letter, and the summary of the last failure.
+fn error_text(code: Option<DeadCode>, failure: Option<&str>, whole: &str) -> ErrorText {
+    let summary = Vec::from_iter(code.map(DeadCode::as_str).into_iter().chain(failure)).join(": ");
+    ErrorText::quoting(queuebox_core::redact::redact(&summary), whole)
 }
 
 impl Dispatcher {
@@ -141,7 +147,9 @@ impl Dispatcher {
         match &message.stage {
             Stage::Settle(Outcome::Retry { error, .. }) => {
                 let failed_attempts = message.row.version.attempt.saturating_add(1);
+                let error = error_text(None, message.failure_summary.as_deref(), error);
                 tracing::info!(message_id = %id, destination, endpoint, failed_attempts, "delivery failed, retrying: {error}");
+                tracing::debug!(message_id = %id, "the whole error: {}", error.whole());
                 self.count(message, Status::Failed, Some(error));
             }
             Stage::Settle(Outcome::Postpone { error, .. }) => {
@@ -163,13 +171,16 @@ impl Dispatcher {
     fn report_ending(&mut self, message: &Message, ending: Ending, error: Option<&String>) {
         let (id, destination) = (message.row.position.id, self.name_of(message).unwrap_or_default());
         let (endpoint, status) = (endpoint_of(message.row.destination.as_deref()), Status::from(ending));
-        let error = error.filter(|_| status == Status::Dead);
-        match (ending, error) {
+        let whole = error.filter(|_| status == Status::Dead);
+        let error = whole.map(|whole| error_text(DeadCode::of(whole), message.failure_summary.as_deref(), whole));
+        match (ending, &error) {
             (Ending::Dead(Some(DeadCode::Expired | DeadCode::EndpointDisabled)), _) | (_, None) => {
-                tracing::debug!(message_id = %id, destination, endpoint, ending = ending.as_str(), error, "message has ended");
+                tracing::debug!(message_id = %id, destination, endpoint, ending = ending.as_str(), error = whole, "message has ended");
             }
             (_, Some(error)) => {
-                tracing::warn!(message_id = %id, destination, endpoint, "message is a dead letter: {error}")
+                let topic = (ending == Ending::Dead(Some(DeadCode::NoRoute))).then_some(&message.row.topic);
+                tracing::warn!(message_id = %id, destination, endpoint, topic, "message is a dead letter: {error}");
+                tracing::debug!(message_id = %id, "the whole error: {}", error.whole());
             }
         }
         let label =
@@ -181,12 +192,12 @@ impl Dispatcher {
         }
     }
 
-    fn count(&self, message: &Message, status: Status, error: Option<&String>) {
+    fn count(&self, message: &Message, status: Status, error: Option<ErrorText>) {
         self.parts.metrics.outbox_messages.with_label_values(&[status.as_str()]).inc();
         self.tell_tail(message, status, error);
     }
 
-    fn tell_tail(&self, message: &Message, status: Status, error: Option<&String>) {
+    fn tell_tail(&self, message: &Message, status: Status, error: Option<ErrorText>) {
         if self.parts.tail.is_watched() {
             self.parts.tail.tell(tail::Outcome {
                 at_us: jiff::Timestamp::now().as_microsecond(),
@@ -198,8 +209,7 @@ impl Dispatcher {
                 endpoint: endpoint_of(message.row.destination.as_deref()).map(str::to_owned),
                 attempt: message.row.version.attempt,
                 created_at_us: message.created_at_us,
-                error: error.cloned(),
-                failure_summary: message.failure_summary.clone(),
+                error,
             });
         }
     }
@@ -223,8 +233,7 @@ impl Dispatcher {
                 endpoint,
                 attempt: row.attempt,
                 created_at_us: Some(row.created_at_us),
-                error: Some(row.error),
-                failure_summary: None,
+                error: Some(error_text(DeadCode::of(&row.error), None, &row.error)),
             });
         }
     }
@@ -268,7 +277,7 @@ impl Dispatcher {
             late_lanes: self.late_lanes.count(scheduler.lanes().active(), now),
             no_route_per_minute: *no_route - trail.earlier(),
             failing: failing
-                .or_else(|| self.parts.directories.problem())
+                .or_else(|| self.parts.directories.problem().map(ErrorText::from))
                 .or_else(|| refused.clone().filter(|_| scheduler.refuses_many())),
             refused,
             unanswered: self.unanswered(now),

@@ -167,7 +167,7 @@ impl Directory {
             let record = FailingEndpoint {
                 destination: name.to_owned(),
                 url_digest: failures.url_digest.clone(),
-                first_error: failures.fault.summary(),
+                first_error: failures.fault.label(),
                 failing_for_us: 0,
                 notice_id: ids.next(),
                 disable_reason: None,

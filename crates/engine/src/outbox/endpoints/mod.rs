@@ -230,7 +230,7 @@ impl Directory {
         let no_tenant = |why: String| Decision::Dead(DeadCode::NoTenant.because(&why));
         let tenant = tenant_of(&self.settings, row).map_err(no_tenant)?;
         self.look_up_for(row, By::Tenant, &tenant).await.map_err(|fault| match fault.class {
-            Class::Refused => no_tenant(format!("cannot look up its tenant: {fault}")),
+            Class::Refused => no_tenant(format!("cannot look up its tenant: {}", fault.whole())),
             _ => Decision::Postponed,
         })
     }
@@ -264,9 +264,11 @@ impl Directory {
 
     /// The endpoint for an attempt. Only a new lookup can end a copy, because a replay may follow a correction at once.
     pub async fn endpoint_for(&self, row: &OutboxRow) -> Result<Arc<Endpoint>, Failure> {
-        let tenant = tenant_of(&self.settings, row).map_err(|why| Failure::Dead(DeadCode::NoTenant, why))?;
+        let tenant = tenant_of(&self.settings, row).map_err(|why| {
+            Failure::Dead(DeadCode::NoTenant, queuebox_core::ErrorText::quoting("its tenant is not valid", why))
+        })?;
         let id = endpoint_of(row.destination.as_deref()).filter(|id| !id.is_empty());
-        let id = id.ok_or_else(|| Failure::Dead(DeadCode::Refused, BAD_ID.to_owned()))?;
+        let id = id.ok_or_else(|| Failure::Dead(DeadCode::Refused, BAD_ID.into()))?;
         let cached = self.cache.lock().get(id).filter(|(_, at)| at.elapsed() < CACHED_FOR).map(|(it, _)| it.clone());
         let own = |rows: &[Arc<Endpoint>], topic: Option<&str>| {
             choose(rows.iter().filter(|it| self.belongs_to(it, &tenant)), topic)
@@ -282,7 +284,7 @@ impl Directory {
                     Err(Failure::Attempt(fault))
                 }
                 (_, Err(Failure::Dead(DeadCode::Cancelled, _))) if self.may_be_misconfigured(&found) => {
-                    Err(Failure::Dead(DeadCode::NoEndpoint, NEVER_FOUND.to_owned()))
+                    Err(Failure::Dead(DeadCode::NoEndpoint, NEVER_FOUND.into()))
                 }
                 (chosen, _) => chosen,
             },
@@ -335,7 +337,7 @@ pub(super) fn choose<'a>(
     own: impl Iterator<Item = &'a Arc<Endpoint>>,
     topic: Option<&str>,
 ) -> Result<Arc<Endpoint>, Failure> {
-    let dead = |code, why: &str| Err(Failure::Dead(code, why.to_owned()));
+    let dead = |code, why: &str| Err(Failure::Dead(code, why.into()));
     let Some(endpoint) = own.min_by_key(|row| (row.is_disabled(), topic.is_some_and(|it| !row.topics.may_include(it))))
     else {
         return dead(DeadCode::Cancelled, NOT_FOUND);

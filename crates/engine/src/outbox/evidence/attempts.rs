@@ -133,7 +133,7 @@ impl Attempts {
             lanes: LaneSet::EMPTY,
             messages: BTreeSet::new(),
             groups: BTreeSet::new(),
-            reason: format!("every attempt failed: {}", fault.public_detail()),
+            reason: format!("every attempt failed: {}", queuebox_core::redact::redact(&fault.detail)),
         });
         failures.attempts = failures.attempts.saturating_add(1);
         failures.lanes.insert(row.lane);

@@ -128,7 +128,7 @@ pub struct Message {
     pub published_at: Option<Instant>,
     /// The line for `failed_attempts`, once its attempt has failed or an endpoint has accepted it.
     pub failed_attempt: Option<String>,
-    /// The code or HTTP status of that attempt.
+    /// The summary of the error that it has got in its destination.
     pub failure_summary: Option<String>,
     pub may_have_arrived: bool,
 }
@@ -180,7 +180,7 @@ pub type Messages = Map<Uuid, Message>;
 pub enum Failure {
     Attempt(Fault),
     /// It is a dead letter without an attempt.
-    Dead(DeadCode, String),
+    Dead(DeadCode, queuebox_core::ErrorText),
     /// Its transforms have made it too large to be sent next to the requests in flight. That is no attempt.
     NoMemory,
     /// Its row may have changed while the request waited. That is no attempt either.

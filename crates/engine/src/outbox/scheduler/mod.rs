@@ -742,9 +742,9 @@ impl Scheduler {
     }
 
     /// One row that the database refuses and why, for users.
-    pub fn refusal(&self) -> Option<String> {
+    pub fn refusal(&self) -> Option<queuebox_core::ErrorText> {
         let Refusal { id, action, fault, .. } = self.queues.refusals().min_by_key(|refusal| refusal.id)?;
-        Some(format!("message {id}: cannot {action}: {fault}"))
+        Some(fault.text().map(|why| format!("message {id}: cannot {action}: {why}")))
     }
 
     /// The states of the destinations, and the first row that nothing holds back. `is_busy` says that the worker is short of

@@ -42,7 +42,7 @@ pub trait ConnectionCheck: Send + Sync + 'static {
 impl ConnectionCheck for RelayConfig {
     async fn check(&self, connector: &Connector) -> Result<(), String> {
         let Some(destination) = self.destinations.get(connector.name()) else { return Ok(()) };
-        destination.port.probe().await.map_err(|fault| fault.public_detail())
+        destination.port.probe().await.map_err(|fault| queuebox_core::redact::redact(&fault.detail))
     }
 }
 

@@ -34,9 +34,6 @@ impl Figures {
         new.attempts = config.destinations.keys().map(|name| (name.clone(), self.metrics.attempts(name))).collect();
         new.sources = self.metrics.sources.snapshot().into_iter().map(|(name, it)| (name, it.events)).collect();
         new.sources.retain(|_, events| *events != SourceEvents::default());
-        for events in new.sources.values_mut() {
-            events.hide_bodies("the reason may quote the body, so only the worker that refused it can show it");
-        }
         new.rejections = self.rejected.recent();
     }
 }

@@ -247,7 +247,7 @@ async fn messages_wait_and_are_reported_while_the_table_cannot_be_read() {
     customers.database.lock().endpoints.is_unreadable = true;
     customers.send("a", Some(1));
     sleep(30 * SECOND).await;
-    assert!(worker.state().dispatcher.failing.unwrap().contains("no such table"));
+    assert!(worker.state().dispatcher.failing.unwrap().whole().contains("no such table"));
     customers.database.lock().endpoints.is_unreadable = false;
     sleep(5 * SECOND).await;
     assert_eq!((customers.arrivals.lock().unwrap().len(), worker.state().dispatcher.failing), (1, None));

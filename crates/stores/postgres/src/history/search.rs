@@ -126,7 +126,8 @@ const OUTBOX_MATCH: &str = "
 SELECT {row} FROM ({window}) o
  WHERE {is_listed} AND (cardinality($1::text[]) = 0 OR o.{o.state} = ANY ($1::text[]))
    AND ($5::text = '' OR starts_with(o.{o.id}::text, lower($5))
-        OR strpos(lower(concat_ws(chr(10), o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.last_error}, o.{o.trace_parent})), lower($5)) > 0
+        OR strpos(lower(concat_ws(chr(10), o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.trace_parent},
+                                  CASE WHEN $6::boolean THEN o.{o.last_error} END)), lower($5)) > 0
         OR strpos(lower(replace(o.{o.headers}::text, '\": ', '\":')), lower($8::text)) > 0
         OR ($6::boolean AND strpos(lower(replace(o.{o.payload}::text, '\": ', '\":')), lower($8)) > 0))
  ORDER BY {order} LIMIT $7";
@@ -135,7 +136,7 @@ const INBOX_MATCH: &str = "
 SELECT {row} FROM ({window}) i
  WHERE $5::text = '' OR starts_with(i.{i.id}::text, lower($5))
     OR strpos(lower(concat_ws(chr(10), i.{i.topic}, i.{i.aggregate_id}, i.{i.source}, i.{i.event_type}, i.{i.idempotency_key},
-                              i.{i.last_error}, i.{i.trace_parent})), lower($5)) > 0
+                              CASE WHEN $6::boolean THEN i.{i.last_error} END, i.{i.trace_parent})), lower($5)) > 0
     OR strpos(lower(replace(i.{i.headers}::text, '\": ', '\":')), lower($8::text)) > 0
     OR ($6::boolean AND strpos(lower(replace(i.{i.payload}::text, '\": ', '\":')), lower($8)) > 0)
  ORDER BY {order} LIMIT $7";

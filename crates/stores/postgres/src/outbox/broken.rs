@@ -24,7 +24,7 @@ impl PostgresStore {
             match self.db.rows_planned(&self.fenced(END), args).await {
                 Ok(_) => tracing::error!(id, reason, "cannot read an outbox message; it is a dead letter"),
                 Err(error) => {
-                    tracing::error!(id, reason, %error, "cannot read an outbox message; skipping it");
+                    tracing::error!(id, reason, error = %crate::error::classify(&error), "cannot read an outbox message; skipping it");
                     if !error.is_of_one_row() {
                         return;
                     }

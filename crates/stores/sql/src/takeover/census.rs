@@ -242,10 +242,8 @@ async fn count<S: Scan>(
          GROUP BY r.is_published, r.is_open",
         is_published(takeover)
     );
-    let groups = store.scan(sql).await.map_err(|mut fault| {
-        fault.detail.insert_str(0, "cannot evaluate --sent: ");
-        fault
-    })?;
+    let groups =
+        store.scan(sql).await.map_err(|fault| fault.reworded(|text| format!("cannot evaluate --sent: {text}")))?;
     let mut census = Census::default();
     for group in groups {
         match (group.is_published, group.is_open) {

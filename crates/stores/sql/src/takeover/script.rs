@@ -66,7 +66,7 @@ impl Script {
         let rows: Vec<[String; 1]> = match portable::texts(store, SOME_HEADERS, &[]).await {
             Ok(rows) => rows,
             Err(fault) => {
-                return self.warn(&format!("cannot check that old rows have the header {header:?}: {}", fault.detail));
+                return self.warn(&format!("cannot check that old rows have the header {header:?}: {}", fault.whole()));
             }
         };
         let objects = rows.iter().filter_map(|[text]| serde_json::from_str::<serde_json::Map<_, _>>(text).ok());

@@ -21,12 +21,13 @@ use crate::{SqliteStore, classify, row_reader::RowReader, ticks};
 
 /// `?4` text, `?5` whether payloads count, `?7` the text for JSON, `?8` the largest payload, `?9` the largest headers.
 const OUTBOX_MATCH: &str = r#"(?4 = '' OR instr(o.{o.id}, lower(?4)) = 1
-    OR instr(lower(concat_ws(char(10), o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.last_error}, o.{o.trace_parent})), lower(?4))
+    OR instr(lower(concat_ws(char(10), o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.trace_parent},
+                             CASE WHEN ?5 THEN o.{o.last_error} END)), lower(?4))
     OR (octet_length(o.{o.headers}) <= ?9 AND instr(lower(replace(o.{o.headers}, '": ', '":')), lower(?7)))
     OR (?5 AND octet_length(o.{o.payload}) <= ?8 AND instr(lower(replace(o.{o.payload}, '": ', '":')), lower(?7))))"#;
 const INBOX_MATCH: &str = r#"(?4 = '' OR instr(i.{i.id}, lower(?4)) = 1
     OR instr(lower(concat_ws(char(10), i.{i.topic}, i.{i.aggregate_id}, i.{i.source}, i.{i.event_type}, i.{i.idempotency_key},
-                             i.{i.last_error}, i.{i.trace_parent})), lower(?4))
+                             CASE WHEN ?5 THEN i.{i.last_error} END, i.{i.trace_parent})), lower(?4))
     OR (octet_length(i.{i.headers}) <= ?9 AND instr(lower(replace(i.{i.headers}, '": ', '":')), lower(?7)))
     OR (?5 AND octet_length(i.{i.payload}) <= ?8 AND instr(lower(replace(i.{i.payload}, '": ', '":')), lower(?7))))"#;
 

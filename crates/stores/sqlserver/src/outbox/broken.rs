@@ -22,7 +22,7 @@ impl SqlServerStore {
             match self.db.results(&self.sql(END), args).await {
                 Ok(_) => tracing::error!(id, reason, "cannot read an outbox message; it is a dead letter"),
                 Err(error) => {
-                    tracing::error!(id, reason, %error, "cannot read an outbox message; skipping it");
+                    tracing::error!(id, reason, error = %crate::error::classify(&error), "cannot read an outbox message; skipping it");
                     if !error.is_of_one_row() {
                         return;
                     }

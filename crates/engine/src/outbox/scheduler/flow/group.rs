@@ -86,7 +86,7 @@ pub struct Group {
     pub does_not_hang: bool,
     /// The last run of failures in which the breaker of the destination has counted this group.
     pub counted_in_run: Option<u64>,
-    pub last_failure: Option<(String, Instant)>,
+    pub last_failure: Option<(queuebox_core::ErrorText, Instant)>,
 }
 
 impl Group {

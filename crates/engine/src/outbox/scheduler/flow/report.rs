@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, time::Duration};
 
-use queuebox_core::{Class, Fault, Uuid, ports::pauses::Pause, redact::redact};
+use queuebox_core::{Class, ErrorText, Fault, Uuid, ports::pauses::Pause, redact::redact};
 use rand::Rng;
 use tokio::time::Instant;
 
@@ -38,7 +38,7 @@ pub struct FlowState {
     pub groups: Vec<GroupState>,
     /// Why messages wait without losing an attempt, until one of them is delivered.
     pub unavailable: Option<Fault>,
-    /// What may be said of the last failure without a login.
+    /// The summary of the last failure, also after a success.
     pub public_failure: String,
     /// Most of its endpoints that worked lately now fail.
     pub has_common_failure: bool,
@@ -74,7 +74,7 @@ pub struct GroupState {
     /// Attempts that failed since its last success.
     pub failures: u32,
     /// Why the last of them failed.
-    pub last_error: Option<String>,
+    pub last_error: Option<ErrorText>,
     /// Since when it has had messages that could not start.
     pub waiting_since: Option<Instant>,
 }
@@ -101,7 +101,7 @@ pub struct DestinationState {
     /// Its publishes that failed since the last success of any worker, and since when.
     pub failing: Option<(u32, Instant)>,
     /// Why the last of them failed, and when.
-    pub last_failure: Option<(String, Instant)>,
+    pub last_failure: Option<(ErrorText, Instant)>,
     /// When the last of its messages that wait for a retry comes due.
     pub retries_until: Option<Instant>,
     /// Publishes are under way, and none has ended since then.
@@ -117,7 +117,7 @@ impl DestinationState {
     pub(crate) fn set_common_failure(&mut self, failure: &CommonFailure, now: Instant) {
         let text = format!("most endpoints that worked lately now fail, for example with {}", failure.error);
         self.failing = Some((failure.endpoints, failure.since));
-        self.last_failure = Some((text.clone(), now));
+        self.last_failure = Some((text.as_str().into(), now));
         self.flow.public_failure = text;
         self.flow.has_common_failure = true;
     }
@@ -191,8 +191,8 @@ pub struct History {
     /// Those of them that were the fault of the receiver.
     receiver_failures: u32,
     /// Why the last publish or probe failed, and when.
-    pub last_failure: Option<(String, Instant)>,
-    /// What may be said of it without a login.
+    pub last_failure: Option<(ErrorText, Instant)>,
+    /// Its summary, which stays after a success.
     public_failure: String,
     /// The messages whose last attempt has failed, the newest first.
     failed: Vec<Uuid>,
@@ -241,8 +241,8 @@ impl History {
     }
 
     fn note(&mut self, fault: &Fault, now: Instant) {
-        self.last_failure = Some((redact(&fault.detail), now));
-        self.public_failure = fault.public_detail();
+        self.last_failure = Some((fault.text().map(redact), now));
+        self.public_failure = redact(&fault.detail);
     }
 }
 
@@ -273,7 +273,7 @@ impl Flow {
     }
 
     pub fn availability(&self, now: Instant) -> Availability<'_> {
-        let last_failure = self.history.last_failure.as_ref().map(|(why, _)| why.as_str());
+        let last_failure = self.history.last_failure.as_ref().map(|(why, _)| why.summary());
         Availability { is_up: self.is_up(), throttled_until: self.throttled_until(now), last_failure }
     }
 
@@ -327,7 +327,7 @@ impl Flow {
     fn held_because(&self, now: Instant) -> Option<String> {
         Some(match &self.pause {
             _ if self.config.settings.paused => "paused by its manifest".to_owned(),
-            Some(pause) => format!("paused by {}", pause.changed_by),
+            Some(_) => "paused by a user".to_owned(),
             None if self.connection.is_open() => format!("not connected: {}", self.history.public_failure),
             None if !self.is_up() => {
                 format!("circuit breaker open after {} failures in a row", self.history.failing?.0)

@@ -80,7 +80,10 @@ impl Queues {
                 }
                 Err(_) if published.ids.len() > 1 => Outcome::Release,
                 Err(Failure::NoMemory | Failure::Stale) => Outcome::Release,
-                Err(Failure::Dead(code, why)) => Outcome::Dead { error: code.because(why), counted: false },
+                Err(Failure::Dead(code, why)) => {
+                    message.failure_summary = Some(why.summary().to_owned());
+                    Outcome::Dead { error: code.because(why.whole()), counted: false }
+                }
                 Err(Failure::Attempt(fault)) => {
                     let max_attempts = published.max_attempts.unwrap_or(self.config.outbox.max_attempts);
                     // Messages that only look like an outage must still become dead letters in the end.
@@ -89,8 +92,8 @@ impl Queues {
                         || (fault.class != Class::Refused && outlet.flow.outage_of(group, now).is_some_and(is_short));
                     if fault.class != Class::NotConnected && (!is_outage || attempt == 0) {
                         message.failed_attempt = Some(failed_attempt(fault, took, &outlet.config));
-                        message.failure_summary = Some(fault.summary());
                     }
+                    message.failure_summary = Some(fault.detail.clone());
                     let delay = || outlet.flow.retry_delay(group, attempt, fault, rng, now);
                     outcome_of(fault, is_outage, attempt, max_attempts, delay)
                 }
