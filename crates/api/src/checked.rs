@@ -187,6 +187,8 @@ pub struct Server {
     pub token_source: Option<Box<OutboundAuth>>,
     /// Schema of the tables; `None` = the search path.
     pub schema: Option<String>,
+    /// Anonymous roles of PostgreSQL that may use the tables.
+    pub allowed_anonymous_roles: Vec<String>,
     /// Protection of the connection.
     pub tls: DatabaseTls,
 }

@@ -188,6 +188,7 @@ pub(crate) fn postgres(
     config.on_sent_delete = deletes(relay);
     config.forwarded_attempts = forwarded_attempts(relay);
     config.pooler = relay.database.pooler;
+    config.allowed_anonymous_roles.clone_from(&server.allowed_anonymous_roles);
     config.wake_up = match (&relay.wake_up.connection, relay.wake_up.auto) {
         (_, false) => WakeUp::Polling,
         (None, true) => WakeUp::Auto(None),

@@ -185,6 +185,7 @@ pub(super) async fn try_open(
         if let Some(lack) = lacking_column(relay, store.as_ref()) {
             return Err(Fault::misconfigured(FaultCode::Schema, lack));
         }
+        check_access(relay, store.as_ref()).await?;
         for problem in check_endpoints(relay, store.as_ref()).await? {
             tracing::warn!("{problem}");
         }
@@ -230,6 +231,15 @@ pub fn lacking_column(relay: &Relay, store: &dyn Store) -> Option<String> {
     }
     let destination = relay.destinations.iter().find(|destination| destination.settings.max_age.is_some())?;
     Some(format!("Destination {} has maxAge; {}", destination.name, store.lack("outbox", "first_due_at")?))
+}
+
+/// Checks that no anonymous role can use the Relay's tables, or those of `endpointsFrom`.
+///
+/// # Errors
+/// One can, or the database failed.
+pub async fn check_access(relay: &Relay, store: &dyn Store) -> Result<(), Fault> {
+    let tables = relay.destinations.iter().filter_map(|it| Some(it.endpoints()?.table.as_str()));
+    store.check_access(&Vec::from_iter(tables)).await
 }
 
 /// Reads the tables that `endpointsFrom` needs. Returns the problems for which only the messages of one Destination wait.

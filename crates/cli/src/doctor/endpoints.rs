@@ -13,7 +13,7 @@ use queuebox_core::{
 };
 
 use super::{Finding, finding};
-use crate::serve::check_endpoints;
+use crate::serve::{check_access, check_endpoints};
 
 pub(super) async fn examine(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
     let errors = check_endpoints(relay, store).await.unwrap_or_else(|fault| vec![fault.detail]);
@@ -23,6 +23,9 @@ pub(super) async fn examine(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
     };
     let mut findings: Vec<_> = texts.iter().map(|text| finding("endpoints", level, text, None)).collect();
     findings.extend(access(relay, store).await);
+    if let Err(fault) = check_access(relay, store).await {
+        findings.push(finding("anonymous roles", Level::Error, &fault.detail, None));
+    }
     findings
 }
 

@@ -222,6 +222,12 @@ pub trait Schema: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
+    /// Fails with the code `open_tables` if an anonymous role can use QueueBox's tables or these tables of endpoints, unless
+    /// the manifest allows that role. The text has the statements that close them.
+    async fn check_access(&self, _endpoint_tables: &[&str]) -> Result<(), Fault> {
+        Ok(())
+    }
+
     /// Fails with the code `shared_inbox` if the inbox belongs to a Relay with another outbox, or returns a hazard if the
     /// two have shared it before. With `may_claim`, an inbox without an owner becomes this Relay's.
     async fn check_inbox_owner(&self, _may_claim: bool) -> Result<Option<Hazard>, Fault> {

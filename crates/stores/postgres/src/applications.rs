@@ -1,8 +1,12 @@
-//! What `queuebox doctor` says about the applications of a database: who can write the tables, and whether they can
-//! commit in two phases.
+//! The applications of a database: who can use the tables, and whether they can commit in two phases.
 
-use queuebox_core::ports::schema::Finding;
-use queuebox_sql::findings::{ANONYMOUS, ok, warning};
+use queuebox_core::{FaultCode, ports::schema::Finding};
+use queuebox_sql::{
+    Dialect,
+    anonymous::{ANONYMOUS, TABLES},
+    endpoints::table_name,
+    findings::{ok, warning},
+};
 
 use crate::{
     PostgresStore,
@@ -12,21 +16,22 @@ use crate::{
     row_reader::RowReader,
 };
 
-/// The roles of `$1` that can write one of the tables, each with these tables. Row-level security keeps a role out unless a
-/// policy names it.
-const ANONYMOUS_WRITERS: &str = "
+/// The roles of `$1` that can read or write one of the tables `$2`, each with these tables. Row-level security keeps a role
+/// out unless a policy names it.
+const ANONYMOUS_USERS: &str = "
 WITH anonymous AS MATERIALIZED (
     SELECT a.name, coalesce(r.oid, 0) AS oid FROM unnest($1::text[]) AS a(name) LEFT JOIN pg_roles r ON r.rolname = a.name::name
      WHERE a.name = 'public' OR r.oid IS NOT NULL AND r.rolname <> current_user
-)
-SELECT a.name, string_agg(c.oid::regclass::text, ', ' ORDER BY c.relname)
-  FROM anonymous a, pg_class c
- WHERE c.oid = ANY (ARRAY[to_regclass('{outbox}'), to_regclass('{inbox}'), to_regclass('{worker}'), to_regclass('{lane}'),
-                          to_regclass('{pause}'), to_regclass('{endpoint}'), to_regclass('{history}')]::oid[])
+), rights(name, command) AS (VALUES ('SELECT', 'r'), ('INSERT', 'a'), ('UPDATE', 'w'), ('DELETE', 'd'))
+SELECT a.name, string_agg(DISTINCT c.oid::regclass::text, ', ')
+  FROM anonymous a, rights g, pg_class c
+ WHERE c.oid IN (SELECT to_regclass(t.name)::oid FROM unnest($2::text[]) AS t(name))
    AND has_schema_privilege(a.name::name, c.relnamespace, 'USAGE')
-   AND (has_any_column_privilege(a.name::name, c.oid, 'INSERT, UPDATE') OR has_table_privilege(a.name::name, c.oid, 'DELETE'))
+   AND CASE g.name WHEN 'DELETE' THEN has_table_privilege(a.name::name, c.oid, g.name)
+                   ELSE has_any_column_privilege(a.name::name, c.oid, g.name) END
    AND (NOT c.relrowsecurity OR EXISTS (
-           SELECT FROM pg_policy p WHERE p.polrelid = c.oid AND p.polpermissive AND p.polcmd <> 'r' AND p.polroles && ARRAY[0, a.oid]::oid[]))
+           SELECT FROM pg_policy p WHERE p.polrelid = c.oid AND p.polpermissive AND p.polcmd::text IN ('*', g.command)
+              AND p.polroles && ARRAY[0, a.oid]::oid[]))
  GROUP BY a.name ORDER BY a.name";
 
 /// The roles that own the outbox or were allowed to change it.
@@ -48,29 +53,40 @@ pub(crate) const POLL_INSTEAD: &str = "if your application commits in two phases
 
 impl PostgresStore {
     pub(crate) async fn examine_applications(&self) -> Result<Vec<Finding>, Error> {
-        let mut findings = self.examine_writers().await?;
+        let rows = self.db.rows(&self.sql(WRITERS), Args::new()).await?;
+        let roles = rows.iter().map(|row| RowReader::of(row).next()).collect::<Result<Vec<String>, Error>>()?;
+        let mut findings = vec![ok("writers", &format!("these roles can write the outbox: {}", roles.join(", ")))];
         findings.extend(self.examine_two_phase_commits().await?);
         Ok(findings)
     }
 
-    async fn examine_writers(&self) -> Result<Vec<Finding>, Error> {
-        let mut findings = Vec::new();
-        for row in &self.db.rows(&self.sql(ANONYMOUS_WRITERS), Args::new().bind(ANONYMOUS.to_vec())).await? {
+    pub(crate) async fn refuse_anonymous_roles(&self, endpoint_tables: &[&str]) -> Result<(), Error> {
+        let allowed = &self.config.allowed_anonymous_roles;
+        // Every role has the rights of `public`.
+        let is_allowed = |role: &&str| allowed.iter().any(|it| it == role || it == "public");
+        let roles: Vec<&str> = ANONYMOUS.into_iter().filter(|role| !is_allowed(role)).collect();
+        let templates = TABLES.map(|table| format!("{{{table}}}")).into_iter();
+        let templates = templates.chain(endpoint_tables.iter().map(|name| table_name(Dialect::Postgres, name)));
+        let tables: Vec<String> = templates.map(|it| self.names.render(&it, &[]).trim().to_owned()).collect();
+        let (mut found, mut statements) = (Vec::new(), Vec::new());
+        for row in &self.db.rows(&ANONYMOUS_USERS.into(), Args::new().bind(roles).bind(tables)).await? {
             let mut cells = RowReader::of(row);
             let (role, tables): (String, String) = (cells.next()?, cells.next()?);
-            let who = if role == "public" { "every role".to_owned() } else { format!("the anonymous role {role}") };
-            findings.push(warning(
-                "writers",
-                &format!("{who} can write {tables}, and so send or delete messages"),
-                &format!("run as the owner of the tables: REVOKE ALL ON {tables} FROM {role}"),
-            ));
+            statements.push(format!("REVOKE ALL ON {tables} FROM {role};"));
+            found.push(role);
         }
-        if findings.is_empty() {
-            let rows = self.db.rows(&self.sql(WRITERS), Args::new()).await?;
-            let roles = rows.iter().map(|row| RowReader::of(row).next()).collect::<Result<Vec<String>, Error>>()?;
-            findings.push(ok("writers", &format!("these roles can write the outbox: {}", roles.join(", "))));
+        if found.is_empty() {
+            return Ok(());
         }
-        Ok(findings)
+        let named = [allowed.as_slice(), &found].concat().join(", ");
+        let detail = format!(
+            "anonymous roles can read or write messages or secrets: {}. If that is meant, add \"allowedAnonymousRoles: \
+             [{named}]\" to Relay.spec.database.postgres. Otherwise give your applications and workers rights of their own \
+             (\"queuebox migrate --print-grants\"), and run this as the owner of the tables:\n{}",
+            found.join(", "),
+            statements.join("\n")
+        );
+        Err(Error::Misconfigured { code: FaultCode::Other("open_tables"), detail })
     }
 
     pub(crate) async fn examine_two_phase_commits(&self) -> Result<Option<Finding>, Error> {

@@ -51,6 +51,8 @@ pub struct PostgresConfig {
     pub wake_up: WakeUp,
     /// A pooler in the way.
     pub pooler: Pooler,
+    /// `allowedAnonymousRoles`.
+    pub allowed_anonymous_roles: Vec<String>,
 }
 
 impl PostgresConfig {
@@ -68,6 +70,7 @@ impl PostgresConfig {
             forwarded_attempts: ForwardedAttempts::default(),
             wake_up: WakeUp::Auto(None),
             pooler: Pooler::Auto,
+            allowed_anonymous_roles: Vec::new(),
         }
     }
 

@@ -13,10 +13,6 @@ use crate::{
 /// Signature windows are minutes; a clock that is off by more than this will surprise somebody.
 const CLOCK_SKEW_MAX_S: f64 = 10.0;
 
-/// Roles that stand for everybody: PostgreSQL's own, and those that Supabase, PostgREST and Neon use for requests from the
-/// internet. On Supabase everybody who signs up is `authenticated`.
-pub const ANONYMOUS: [&str; 5] = ["public", "anon", "anonymous", "web_anon", "authenticated"];
-
 /// Nothing is wrong.
 pub fn ok(check: &str, detail: &str) -> Finding {
     Finding { check: check.to_owned(), level: Level::Ok, detail: detail.to_owned(), fix: None }

@@ -21,6 +21,7 @@
 
 pub mod adaptations;
 pub mod admission;
+pub mod anonymous;
 pub mod backdate;
 pub mod backlog;
 pub mod cancel;

@@ -232,7 +232,12 @@ fn server(checker: &Checker<'_>, at: &str, spec: &ServerSpec, port: u16, mode: T
         let hint = "set no passwordFrom, secretRef, urlFrom, awsIam or oauth2";
         checker.error_with_hint(&format!("{at}.googleIam"), "replaces the password", hint);
     }
-    let server = Server { login, token_source: oauth2.or(google), schema: spec.schema.clone(), tls };
+    if spec.allowed_anonymous_roles.is_some() && !at.ends_with(".postgres") {
+        checker.error(&format!("{at}.allowedAnonymousRoles"), "only PostgreSQL has such roles; remove it");
+    }
+    let allowed_anonymous_roles = spec.allowed_anonymous_roles.clone().unwrap_or_default();
+    let server =
+        Server { login, token_source: oauth2.or(google), schema: spec.schema.clone(), allowed_anonymous_roles, tls };
     check_token_is_encrypted(checker, at, &server);
     server
 }
@@ -408,7 +413,7 @@ fn wake_up_connection(
         },
     };
     let tls = if spec.tls.is_some() { tls } else { server.tls.clone() };
-    let direct = Server { login, token_source, schema: server.schema.clone(), tls };
+    let direct = Server { login, token_source, tls, ..server.clone() };
     if spec.tls.is_some() {
         check_token_is_encrypted(checker, at, &direct);
     }

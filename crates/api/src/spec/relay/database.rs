@@ -117,6 +117,10 @@ pub struct ServerSpec {
     /// Schema of the tables. Default: the search path of the user, dbo for sqlserver. MySQL has none.
     #[schemars(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9_-]*$"))]
     pub schema: Option<String>,
+    /// Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
+    /// A worker refuses to start if another of them can. This grants no right.
+    #[schemars(length(max = 5), inner(regex(pattern = "^(public|anon|anonymous|web_anon|authenticated)$")))]
+    pub allowed_anonymous_roles: Option<Vec<String>>,
     /// Encryption of the connection.
     pub tls: Option<DatabaseTlsSpec>,
 }

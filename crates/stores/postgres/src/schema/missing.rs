@@ -143,6 +143,7 @@ impl PostgresStore {
             statements.extend(later.map(|column| table.addition(Dialect::Postgres, column)));
         }
         if !created.is_empty() {
+            statements.extend(queuebox_sql::anonymous::closing_own(|key| created.iter().any(|table| table.key == key)));
             statements.extend(triggers::missing_wake_up(actual));
             statements.extend(self.missing_updated_at_trigger(actual));
         }

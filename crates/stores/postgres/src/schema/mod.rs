@@ -251,6 +251,10 @@ impl Schema for PostgresStore {
         self.find_blocker(waiter).await
     }
 
+    async fn check_access(&self, endpoint_tables: &[&str]) -> Result<(), Fault> {
+        Ok(self.refuse_anonymous_roles(endpoint_tables).await?)
+    }
+
     async fn check_inbox_owner(&self, may_claim: bool) -> Result<Option<Hazard>, Fault> {
         queuebox_sql::ownership::check_inbox_owner(self, &self.names, may_claim).await
     }

@@ -6,33 +6,69 @@ use queuebox_core::ports::{
     schema::{Level, MigrateOptions, Schema},
 };
 use queuebox_postgres::{PostgresConfig, PostgresStore, WakeUp};
+use queuebox_sql::TableNames;
 
 use crate::{
     harness::PostgresHarness,
-    hazards::{finding, statement},
+    hazards::finding,
     worker::{drain, owner},
 };
 
-#[tokio::test]
-async fn tables_that_an_anonymous_role_can_write_are_named() {
+/// An empty database that gives `anon` every new table, as Supabase does. The role belongs to the server, and stays.
+async fn with_default_grants() -> PostgresHarness {
     let h = PostgresHarness::start(Setup { empty: true, ..Setup::default() }).await;
-    // As on Supabase. The role belongs to the server, and stays.
     h.execute("DO $$ BEGIN CREATE ROLE anon; EXCEPTION WHEN duplicate_object OR unique_violation THEN NULL; END $$")
         .await;
     h.execute("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon").await;
+    h
+}
+
+#[tokio::test]
+async fn new_tables_are_closed_to_anonymous_roles_however_they_are_made() {
+    let own_names =
+        TableNames { outbox_table_name: "events".into(), inbox_table_name: "received".into(), ..TableNames::default() };
+    for (names, is_printed) in [(TableNames::default(), false), (TableNames::default(), true), (own_names, false)] {
+        let h = with_default_grants().await;
+        let store = PostgresStore::open(PostgresConfig { names, ..h.config() }).unwrap();
+        if is_printed {
+            for statement in store.migration_statements(MigrateOptions::default()).await.unwrap() {
+                h.execute(&statement).await;
+            }
+        } else {
+            store.migrate(MigrateOptions::default()).await.unwrap();
+        }
+        store.check().await.unwrap();
+        store.check_access(&[]).await.unwrap();
+        h.execute("CREATE TABLE hooks (secret TEXT)").await;
+        assert!(store.check_access(&["hooks"]).await.unwrap_err().detail.ends_with("REVOKE ALL ON hooks FROM anon;"));
+    }
+}
+
+#[tokio::test]
+async fn open_tables_are_refused_until_they_are_closed_or_the_role_is_allowed() {
+    let h = with_default_grants().await;
     let store = h.open();
     store.migrate(MigrateOptions::default()).await.unwrap();
-    let found = finding(&store, "writers").await.unwrap();
-    assert!(found.level == Level::Warning && found.detail.contains("role anon can write inbox, outbox, "), "{found:?}");
-    h.execute(statement(&found)).await;
-    let found = finding(&store, "writers").await.unwrap();
-    assert!(found.level == Level::Ok && found.detail.ends_with(h.server.user()), "{found:?}");
+    h.execute("GRANT SELECT (payload) ON inbox TO anon; GRANT DELETE ON outbox TO anon; DROP TABLE queuebox_endpoint")
+        .await;
+    h.execute("DELETE FROM queuebox_schema_history WHERE version >= 19").await;
+    // This creates a table again, and takes no right on the others.
+    store.migrate(MigrateOptions::default()).await.unwrap();
+    let refusal = store.check_access(&[]).await.unwrap_err().detail;
+    let (advice, statements) = refusal.split_once(":\n").unwrap();
+    assert_eq!(statements, "REVOKE ALL ON inbox, outbox FROM anon;");
+    assert!(advice.contains("\"allowedAnonymousRoles: [anon]\""), "{advice}");
+    let allowing = PostgresConfig { allowed_anonymous_roles: vec!["anon".into()], ..h.config() };
+    PostgresStore::open(allowing).unwrap().check_access(&[]).await.unwrap();
+    h.execute(statements).await;
+    store.check_access(&[]).await.unwrap();
+    assert!(finding(&store, "writers").await.unwrap().detail.ends_with(h.server.user()));
 
     h.execute("GRANT INSERT ON outbox TO PUBLIC; ALTER TABLE outbox ENABLE ROW LEVEL SECURITY").await;
-    assert_eq!(finding(&store, "writers").await.unwrap().level, Level::Ok, "no policy lets them in");
+    h.execute("CREATE POLICY all_read ON outbox FOR SELECT USING (true)").await;
+    store.check_access(&[]).await.expect("no policy lets them use their right");
     h.execute("CREATE POLICY all_in ON outbox FOR INSERT WITH CHECK (true)").await;
-    let findings = store.examine().await.unwrap();
-    assert!(findings.iter().any(|it| it.detail.starts_with("every role can write outbox,")), "{findings:?}");
+    assert!(store.check_access(&[]).await.unwrap_err().detail.contains("REVOKE ALL ON outbox FROM public;"));
 }
 
 #[tokio::test]

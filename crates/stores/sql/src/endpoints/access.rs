@@ -8,30 +8,29 @@ use queuebox_core::{
 
 use super::{Dialect, table_name};
 use crate::{
-    findings::{ANONYMOUS, failure, ok, warning},
+    findings::{failure, ok, warning},
     portable::{Portable, texts},
     template::fill,
 };
 
 const CHECK: &str = "endpoint access";
 
-/// Each role with what it may do: `read` a column with secrets, or only `write`. The third column names the table.
+/// Each role that may read a column with secrets.
 /// Row-level security keeps a role out unless a policy names it. A view has no policies of its own.
 const POSTGRES_ROLES: &str = "
 WITH roles AS (
     SELECT 'public'::name AS name, 0::oid AS oid, FALSE AS bypasses
      UNION ALL SELECT rolname, oid, rolbypassrls FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_'
-), rights(name, commands) AS (VALUES ('SELECT', '*r'), ('INSERT', '*a'), ('UPDATE', '*w'))
-SELECT {readable r.name}, {readable (CASE WHEN bool_or(g.name = 'SELECT') THEN 'read' ELSE 'write' END)},
-       {readable c.oid::regclass}
-  FROM roles r, rights g, pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
+)
+SELECT {readable r.name}
+  FROM roles r, pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
  WHERE c.oid = '{table}'::regclass AND a.attname::text IN ('url', 'secret', 'previous_secret', {?})
-   AND has_schema_privilege(r.name, c.relnamespace, 'USAGE') AND has_column_privilege(r.name, c.oid, a.attnum, g.name)
+   AND has_schema_privilege(r.name, c.relnamespace, 'USAGE') AND has_column_privilege(r.name, c.oid, a.attnum, 'SELECT')
    AND (NOT c.relrowsecurity OR r.bypasses OR pg_has_role(NULLIF(r.oid, 0), c.relowner, 'USAGE') OR EXISTS (
            SELECT FROM pg_policy p, unnest(p.polroles) AS m(oid)
-            WHERE p.polrelid = c.oid AND p.polpermissive AND strpos(g.commands, p.polcmd::text) > 0
+            WHERE p.polrelid = c.oid AND p.polpermissive AND p.polcmd IN ('*', 'r')
               AND (m.oid = 0 OR pg_has_role(NULLIF(r.oid, 0), NULLIF(m.oid, 0), 'USAGE'))))
- GROUP BY r.name, c.oid ORDER BY r.name";
+ GROUP BY r.name ORDER BY r.name";
 
 /// The policies that filter the table, each with its target. Only owners may see the tables behind a view, so there
 /// every policy counts.
@@ -80,24 +79,14 @@ fn for_table(query: &str, dialect: Dialect, table: &EndpointTable) -> String {
 
 async fn roles<P: Portable>(store: &P, table: &EndpointTable) -> Result<Vec<Finding>, Fault> {
     let headers = table.headers_column.as_deref().unwrap_or_default();
-    let mut rows: Vec<[String; 3]> =
+    let mut rows: Vec<[String; 1]> =
         texts(store, &for_table(POSTGRES_ROLES, Dialect::Postgres, table), &[headers]).await?;
     // Every role has the rights of `public`, so their names would say nothing.
-    if rows.iter().any(|[role, ..]| role == "public") {
-        rows.retain(|[role, ..]| role == "public");
+    if rows.iter().any(|[role]| role == "public") {
+        rows.retain(|[role]| role == "public");
     }
-    let mut findings = Vec::new();
-    for [role, right, name] in rows.iter().filter(|[role, ..]| ANONYMOUS.contains(&role.as_str())) {
-        let who = if role == "public" { "every role".to_owned() } else { format!("the anonymous role {role}") };
-        let detail = format!("{who} can {right} the URLs or secrets in {name}");
-        findings.push(warning(CHECK, &detail, &format!("run as its owner: REVOKE ALL ON {name} FROM {role}")));
-    }
-    if findings.is_empty() {
-        let readers = rows.iter().filter(|[_, right, _]| right == "read").map(|[role, ..]| role.as_str());
-        let readers = readers.chain(["superusers"]).collect::<Vec<_>>().join(", ");
-        findings.push(ok(CHECK, &format!("the secrets in {} can be read by {readers}", table.name)));
-    }
-    Ok(findings)
+    let readers = rows.iter().map(|[role]| role.as_str()).chain(["superusers"]).collect::<Vec<_>>().join(", ");
+    Ok(vec![ok(CHECK, &format!("the secrets in {} can be read by {readers}", table.name))])
 }
 
 async fn policies<P: Portable>(store: &P, table: &EndpointTable) -> Result<Vec<Finding>, Fault> {

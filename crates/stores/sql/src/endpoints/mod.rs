@@ -80,7 +80,7 @@ UPDATE {outbox} SET {o.scheduled_at} = {now}, {o.updated_at} = {now}
  WHERE CASE WHEN {o.state} = {word pending} AND {o.scheduled_at} > {now} THEN 1 END = 1 AND {o.id}";
 
 /// A table without a schema is in that of the outbox.
-fn table_name(dialect: Dialect, name: &str) -> String {
+pub fn table_name(dialect: Dialect, name: &str) -> String {
     match name.split_once('.') {
         Some((schema, name)) => format!("{}.{}", dialect.quote().apply(schema), dialect.quote().apply(name)),
         None => format!("{{schema}}{}", dialect.quote().apply(name)),

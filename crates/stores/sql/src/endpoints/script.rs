@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Dialect, table_name};
-use crate::{Catalog, Names, tables::ENDPOINT, template::fill};
+use crate::{Catalog, Names, anonymous, tables::ENDPOINT, template::fill};
 
 const TABLE: &str = "-- The endpoints. This table belongs to your application, which may add columns.
 CREATE TABLE {table} (
@@ -59,6 +59,11 @@ pub fn script(
     }
     // No migration reaches a Relay whose tables have names of their own.
     parts.push(failing_endpoints(dialect, catalog.newest()));
+    if dialect == Dialect::Postgres {
+        let created = tables.keys().map(|name| table_name(dialect, name)).chain(["{endpoint}".to_owned()]);
+        let comment = "-- A REST API on the database must not show the secrets to its anonymous roles.";
+        parts.extend(anonymous::closing(created).map(|sql| format!("{comment}\n{sql};\n")));
+    }
     let concurrently = if dialect == Dialect::Postgres { "CONCURRENTLY " } else { "" };
     let partial =
         if matches!(dialect, Dialect::Postgres | Dialect::Sqlite) { " WHERE {o.parent_id} IS NOT NULL" } else { "" };
