@@ -41,6 +41,8 @@ COPY THIRD-PARTY-NOTICES /usr/share/doc/queuebox/THIRD-PARTY-NOTICES
 RUN ! ldd /usr/local/bin/queuebox | grep "not found"
 # A container is reached from outside, unlike a local run. This is every address, IPv4 and IPv6.
 ENV QUEUEBOX_ADDRESS=::
+# Some runtimes leave no other sign of a container.
+ENV container=oci
 USER 65532:65532
 WORKDIR /var/lib/queuebox
 EXPOSE 8080 9090

@@ -61,7 +61,9 @@ annotations:
         relayRef: {name: shop}
         topic: order.paid
         idempotencyKeyPath: $.id
-        http: {path: /payments}
+        http:
+          path: /payments
+          auth: {bearer: {tokenFrom: {secretKeyRef: {name: payments, key: token}}}}
   artifacthub.io/links: |
     - name: Guide
       url: https://git.example/queuebox/blob/main/docs/guide/kubernetes.md

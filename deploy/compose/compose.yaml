@@ -14,7 +14,7 @@ services:
       SHOP_CONSOLE_TOKEN: ${SHOP_CONSOLE_TOKEN:-change-me}
     volumes: ["./manifests:/etc/queuebox:ro"]
     ports:
-      # Only for this machine: the Source has no auth yet, and published ports bypass a firewall such as ufw.
+      # Only for this machine: the Source has no auth, and published ports bypass a firewall such as ufw.
       - "127.0.0.1:8080:8080"  # webhooks
       - "127.0.0.1:9090:9090"  # console, health, metrics and status
     healthcheck:

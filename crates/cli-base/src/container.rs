@@ -10,8 +10,14 @@ use queuebox_api::checked::{DatabaseServer, Relay};
 
 static IS_INSIDE: LazyLock<bool> = LazyLock::new(|| {
     let has_marker = ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists());
-    has_marker || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+    // The image sets `container`, for runtimes that leave no marker.
+    has_marker || ["KUBERNETES_SERVICE_HOST", "container"].iter().any(|name| std::env::var_os(name).is_some())
 });
+
+/// Whether the program runs in a container.
+pub(crate) fn is_inside() -> bool {
+    *IS_INSIDE
+}
 
 /// Adds a hint to the text of an error that the container may have caused.
 pub fn with_hint(error: &str) -> String {

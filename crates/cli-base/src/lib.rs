@@ -5,6 +5,7 @@
 #[macro_use]
 pub mod output;
 
+mod addresses;
 pub mod advice;
 pub mod container;
 mod cpu_limit;

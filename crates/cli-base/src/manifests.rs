@@ -16,6 +16,7 @@ use queuebox_api::{
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use crate::addresses::UsualAddresses;
 use crate::output::{Output, print_json};
 
 /// The arguments are wrong. Exit code 2.
@@ -83,8 +84,8 @@ pub struct RunOptions {
     #[arg(long, value_name = "NUMBER/HASH", value_parser = config_version)]
     pub config_version: Option<String>,
 
-    /// IP address to listen on, unless Relay.spec.http.address is set. Default: 127.0.0.1, or all addresses with
-    /// --cluster.
+    /// IP address on which webhooks are received, unless Relay.spec.http.address is set. In a container, the management
+    /// port uses it too. Default: 127.0.0.1, or all addresses with --cluster.
     #[arg(long, value_name = "IP", env = single_file::ADDRESS_VARIABLE)]
     pub address: Option<IpAddr>,
 
@@ -109,13 +110,9 @@ fn host_and_port(text: &str) -> Result<String, String> {
 }
 
 impl RunOptions {
-    /// Where ports listen if the manifest has no address.
-    pub fn usual_address(&self) -> IpAddr {
-        self.address.unwrap_or(if self.cluster {
-            std::net::Ipv6Addr::UNSPECIFIED.into()
-        } else {
-            Ipv4Addr::LOCALHOST.into()
-        })
+    /// Where the ports listen if the manifest has no address.
+    pub(crate) fn usual_addresses(&self) -> UsualAddresses {
+        UsualAddresses::new(self.address, self.cluster, crate::container::is_inside())
     }
 }
 
@@ -205,8 +202,8 @@ fn local_url(address: Option<IpAddr>, port: u16) -> String {
 impl Loaded {
     /// URL of the management port of a worker on this machine.
     pub fn management_url(&self) -> String {
-        let http = &self.relay.http;
-        local_url(http.management_address, http.management_port)
+        let [_, (address, port)] = UsualAddresses::new(None, false, false).of(&self.relay.http);
+        local_url(Some(address), port)
     }
 
     /// URL of the port at which a worker on this machine receives webhooks.
@@ -244,6 +241,8 @@ pub fn read(given: &Given) -> anyhow::Result<Manifests> {
     if let Some(folder) = &given.secrets {
         manifests = manifests.with_secrets_folder(folder);
     }
+    // The image sets it, so `check` refuses there what `run` would refuse.
+    manifests.usual_address = std::env::var(single_file::ADDRESS_VARIABLE).ok().and_then(|it| it.parse().ok());
     Ok(manifests)
 }
 
@@ -272,7 +271,16 @@ pub fn load(given: &Given) -> anyhow::Result<Loaded> {
 /// # Errors
 /// As for [`load`].
 pub fn load_for(given: &Given, target: Target) -> anyhow::Result<Loaded> {
-    let manifests = read(given)?;
+    check(given, read(given)?, target)
+}
+
+/// [`load`] for a worker with these options.
+pub(crate) fn load_for_worker(options: &RunOptions) -> anyhow::Result<Loaded> {
+    let manifests = Manifests { usual_address: options.address, ..read(&options.given)? };
+    check(&options.given, manifests, if options.cluster { Target::Cluster } else { Target::Local })
+}
+
+fn check(given: &Given, manifests: Manifests, target: Target) -> anyhow::Result<Loaded> {
     let report = queuebox_api::check(&manifests, target);
     for warning in &report.warnings {
         tracing::warn!("{warning}");

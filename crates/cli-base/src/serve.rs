@@ -15,7 +15,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::bail;
 use queuebox_admin::{AdminAuth, ConsoleAccess, Readiness};
-use queuebox_api::{Target, checked::Relay};
+use queuebox_api::checked::Relay;
 use queuebox_catalog::{BrokerSource, Catalog, HttpSourceParts, Sources};
 use queuebox_core::ports::{Source, Store};
 use queuebox_engine::{
@@ -130,8 +130,7 @@ async fn serve(options: &RunOptions) -> anyhow::Result<()> {
 }
 
 fn load(options: &RunOptions) -> anyhow::Result<Loaded> {
-    let target = if options.cluster { Target::Cluster } else { Target::Local };
-    let mut loaded = manifests::load_for(&options.given, target)?;
+    let mut loaded = manifests::load_for_worker(options)?;
     if let Some(version) = &options.config_version {
         loaded.version.clone_from(version);
     }
@@ -155,7 +154,7 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
     let Loaded { relay, secrets, references, waits_for_secrets, .. } = &loaded;
     secrets::check(relay, references, secrets, *waits_for_secrets)?;
     // Ports first, so that a port in use is found before anything changes in the database.
-    let ports = Ports::open(relay, options.usual_address()).await?;
+    let ports = Ports::open(relay, options.usual_addresses()).await?;
     let parts = Parts::build(&loaded, &ports)?;
     let shared_port = ports.share_while_starting()?;
     let others = other_workers(options, relay).map(|address| OtherWorkers::new(&address, relay)).transpose()?;

@@ -40,3 +40,4 @@ spec:
   aggregateIdPath: $.order
   http:
     path: /payments
+    auth: {none: {}}   # everyone who reaches the port can send messages

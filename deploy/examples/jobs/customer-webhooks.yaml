@@ -20,5 +20,3 @@ spec:
     endpointsFrom:
       table: webhook_endpoints
       tenant: "{{ headers.tenant }}"
-      allowHttp: true               # only for customers on this machine: remove it in production
-      allowPrivateAddresses: true   # only for customers on this machine: remove it in production

@@ -40,7 +40,7 @@ spec:
 apiVersion: queuebox.io/v1alpha1
 kind: Source
 metadata: {name: payments}
-spec: {relayRef: {name: shop}, topic: paid, idempotencyKeyPath: $.id, http: {path: /payments}}
+spec: {relayRef: {name: shop}, topic: paid, idempotencyKeyPath: $.id, http: {path: /payments, auth: {none: {}}}}
 ";
 
 #[test]

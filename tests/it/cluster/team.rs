@@ -104,7 +104,7 @@ impl Team {
     pub fn source(&self) -> Value {
         let spec = json!({
             "relayRef": {"name": "shop"}, "topic": "hook.received", "idempotencyKeyPath": "$.id", "aggregateIdPath": "$.key",
-            "http": {"path": "/hooks"},
+            "http": {"path": "/hooks", "auth": {"none": {}}},
         });
         custom("Source", "hooks", spec)
     }

@@ -148,7 +148,7 @@ async fn local_run_listens_on_loopback_only() {
     }
     worker.process.terminate(PATIENCE).await;
     // As in the container image.
-    let world = world.env("QUEUEBOX_ADDRESS", "0.0.0.0");
+    let world = world.env("QUEUEBOX_ADDRESS", "0.0.0.0").env("container", "oci");
     let worker = world.start().await;
     assert_eq!(ask(worker.management).await.unwrap().status(), 200);
     worker.process.terminate(PATIENCE).await;

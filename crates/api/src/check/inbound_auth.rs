@@ -42,6 +42,7 @@ pub(crate) fn source_auth(checker: &Checker<'_>, at: &str, spec: Option<&SourceA
         ("sendgrid", spec.sendgrid.is_some()),
         ("basic", spec.basic.is_some()),
         ("queryToken", spec.query_token.is_some()),
+        ("none", spec.none.is_some()),
     ];
     checker.exactly_one(at, &[&common_members(&spec.common)[..], &members].concat());
     let mut found = common(checker, at, &spec.common);

@@ -1,6 +1,6 @@
 //! Rules across objects, and the joining of a Relay with its Sources and Destinations.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::IpAddr};
 
 use queuebox_core::settings::OnDeadLetter;
 
@@ -13,12 +13,15 @@ pub(super) struct All<'c> {
     pub relays: Vec<(&'c Checker<'c>, relay::Draft)>,
     pub destinations: Vec<(&'c Checker<'c>, destination::Draft)>,
     pub sources: Vec<(&'c Checker<'c>, source::Draft)>,
+    /// Where a Relay without an address listens, if the process was told.
+    pub usual_address: Option<IpAddr>,
 }
 
 impl All<'_> {
     pub(super) fn join(self, report: &mut Report) {
         self.check_relay_refs();
         self.check_paths();
+        self.check_auth();
         super::subscriptions::refuse_shared(&self.sources);
         self.check_routes();
         for (checker, draft) in &self.destinations {
@@ -102,6 +105,24 @@ impl All<'_> {
                     format!("duplicate value {path:?}: Source {} of the same Relay has this path", twin.object.name),
                     None,
                     Reason::PathConflict,
+                );
+            }
+        }
+    }
+
+    /// A forgotten `auth` must not open a Source to other machines.
+    fn check_auth(&self) {
+        for (checker, source) in self.sources.iter().filter(|(_, source)| source.lacks_auth) {
+            let relay = self.relays.iter().find(|(relay, _)| {
+                relay.object.namespace == checker.object.namespace && relay.object.name == source.relay
+            });
+            let address = relay.and_then(|(_, relay)| relay.address()).or(self.usual_address);
+            if checker.target == Target::Cluster || address.is_some_and(|it| !it.to_canonical().is_loopback()) {
+                checker.error_with_hint(
+                    "spec.http.auth",
+                    "required, because other machines can reach the Source",
+                    "set the sender's signature or token, or add \"auth: {none: {}}\" if everyone who reaches the port may \
+                     send messages",
                 );
             }
         }

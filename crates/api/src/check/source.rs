@@ -27,6 +27,8 @@ pub(super) struct Draft {
     pub relay: String,
     /// Path of an http source.
     pub http_path: Option<String>,
+    /// It is an http source that says nothing of `auth`.
+    pub lacks_auth: bool,
     /// Whole only if the case has no problem.
     pub checked: Option<checked::Source>,
 }
@@ -64,6 +66,7 @@ pub(super) fn check(checker: &Checker<'_>) -> Draft {
     Draft {
         relay: spec.relay_ref.name.clone(),
         http_path: spec.connector.http.as_ref().map(|it| it.path.clone()).filter(|path| !path.is_empty()),
+        lacks_auth: spec.connector.http.as_ref().is_some_and(|http| http.auth.is_none()),
         checked: connector.map(|connector| checked::Source {
             name: checker.object.name.clone(),
             paused: spec.paused.unwrap_or(false),

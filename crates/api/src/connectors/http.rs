@@ -50,7 +50,7 @@ pub struct HttpSourceSpec {
     /// What an invalid element of a batch causes: Reject refuses the whole request, and DeadLetter stores the element as
     /// a dead letter next to the others. Needs split or cloudEvents. Default Reject, or DeadLetter with auth.sendgrid.
     pub invalid_elements: Option<InvalidElements>,
-    /// Authentication of requests. Without it, everyone who reaches the port can send messages.
+    /// Authentication of requests. Required, unless the Relay listens only on a loopback address.
     pub auth: Option<SourceAuthSpec>,
     /// Requests with which the sender tests the URL. The first rule that matches gives the response.
     #[schemars(length(max = 8))]
@@ -71,6 +71,10 @@ pub struct HttpSourceSpec {
 }
 
 impl HttpSourceSpec {
+    fn verifies(&self) -> bool {
+        self.auth.as_ref().is_some_and(|auth| auth.none.is_none())
+    }
+
     pub(crate) fn splits(&self) -> bool {
         self.split == Some(true) || self.split_path.is_some()
     }
@@ -145,14 +149,14 @@ fn keeps_invalid_elements(checker: &Checker<'_>, spec: &HttpSourceSpec) -> bool 
 }
 
 fn keeps_refused(checker: &Checker<'_>, spec: &HttpSourceSpec, has_transform: bool) -> bool {
-    if spec.keep_refused == Some(true) && spec.auth.is_none() {
+    if spec.keep_refused == Some(true) && !spec.verifies() {
         checker.error_with_hint(
             "spec.http.keepRefused",
             "needs auth: only verified webhooks are kept",
             "set auth, or remove it",
         );
     }
-    if spec.keep_refused.is_none() && spec.auth.is_some() && has_transform {
+    if spec.keep_refused.is_none() && spec.verifies() && has_transform {
         checker.error_with_hint(
             "spec.http.keepRefused",
             "required, because the Source has a transform",
@@ -160,7 +164,7 @@ fn keeps_refused(checker: &Checker<'_>, spec: &HttpSourceSpec, has_transform: bo
              \"keepRefused: false\" if the transform removes data that must not reach the database",
         );
     }
-    spec.auth.is_some() && spec.keep_refused.unwrap_or(true)
+    spec.verifies() && spec.keep_refused.unwrap_or(true)
 }
 
 /// Whether `origins` reads the key only where its sender guarantees one.

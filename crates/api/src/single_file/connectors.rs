@@ -28,7 +28,10 @@ impl Reading<'_> {
         }
         if kind != "http" {
             key_as_in_the_original(&mut spec, kind);
-        } else if spec.contains_key("transform") && child(&mut spec, kind).contains_key("auth") {
+        } else if !child(&mut spec, kind).contains_key("auth") {
+            // The original QueueBox takes every request then.
+            child(&mut spec, kind).insert("auth".to_owned(), json!({"none": {}}));
+        } else if spec.contains_key("transform") {
             // The original QueueBox stores no body that its transform has not seen.
             child(&mut spec, kind).entry("keepRefused").or_insert(json!(false));
         }

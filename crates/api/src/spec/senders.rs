@@ -19,7 +19,7 @@ use crate::{
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = exactly_one(&[
     "bearer", "apiKey", "hmac", "standardWebhooks", "stripe", "github",
-    "shopify", "slack", "svix", "paddle", "twilio", "meta", "sendgrid", "basic", "queryToken",
+    "shopify", "slack", "svix", "paddle", "twilio", "meta", "sendgrid", "basic", "queryToken", "none",
 ])))]
 pub struct SourceAuthSpec {
     /// The methods that the admin API has too.
@@ -43,7 +43,13 @@ pub struct SourceAuthSpec {
     pub basic: Option<InboundBasicSpec>,
     /// A token in the query of the URL, for senders that let you set nothing else. It is never stored.
     pub query_token: Option<QueryTokenSpec>,
+    /// No authentication: everyone who reaches the port can send messages. Write none: {}.
+    pub none: Option<NoAuthSpec>,
 }
+
+/// No authentication.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NoAuthSpec {}
 
 /// The user name and password that a sender must present.
 #[skip_serializing_none]

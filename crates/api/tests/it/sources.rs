@@ -62,6 +62,25 @@ fn one_durable_under_two_logins_gets_a_warning_because_their_accounts_may_differ
 }
 
 #[test]
+fn a_source_that_other_machines_can_reach_needs_auth_or_says_that_it_has_none() {
+    for (address, auth, is_refused) in [
+        ("127.0.0.1", "", false),
+        ("'::1'", "", false),
+        ("0.0.0.0", "", true),
+        ("10.1.2.3", "", true),
+        ("0.0.0.0", ", auth: {none: {}}", false),
+        ("0.0.0.0", ", auth: {bearer: {tokenFrom: {env: T}}}", false),
+    ] {
+        let found = report(&format!("http: {{address: {address}}}"), &[&format!("http: {{path: /a{auth}}}")]).problems;
+        assert_eq!(Vec::from_iter(found.iter().map(|it| it.path.as_str())), &["spec.http.auth"][..is_refused.into()]);
+        assert!(found.iter().all(|it| it.to_string().contains("\"auth: {none: {}}\"")), "{found:?}");
+    }
+    // Strangers must not fill the table.
+    let kept = report("", &["http: {path: /a, auth: {none: {}}, keepRefused: true}"]);
+    assert_eq!(kept.problems[0].path, "spec.http.keepRefused");
+}
+
+#[test]
 fn body_that_can_be_received_but_not_forwarded_gets_a_warning() {
     for (relay, expected) in [
         ("inbox: {maxBodySize: 25MiB}", true),

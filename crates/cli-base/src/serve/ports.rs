@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::shared_port::SharedPort;
-use crate::listen;
+use crate::{addresses::UsualAddresses, listen};
 
 pub(super) struct Ports {
     pub data: SocketAddr,
@@ -22,15 +22,15 @@ pub(super) struct Ports {
     pub startup: StartupRouter,
     data_socket: Socket,
     /// Where the two listen if the manifest has no address.
-    usual: IpAddr,
+    usual: UsualAddresses,
     asked: [(IpAddr, u16); 2],
     management_task: Option<AbortOnDropHandle<()>>,
 }
 
 impl Ports {
     /// Health checks work from here on, also while the start waits for the database.
-    pub async fn open(relay: &Relay, usual: IpAddr) -> anyhow::Result<Self> {
-        let asked = asked(relay, usual);
+    pub async fn open(relay: &Relay, usual: UsualAddresses) -> anyhow::Result<Self> {
+        let asked = usual.of(&relay.http);
         let data_socket = listen::reserve(asked[0].into()).with_context(|| cannot_listen(asked[0], "http.port"))?;
         let data = data_socket.local_addr()?.as_socket().context("the data port has no IP address")?;
         let startup = StartupRouter::default();
@@ -48,7 +48,7 @@ impl Ports {
 
     /// Whether these are the ports that `relay` asks for.
     pub fn suit(&self, relay: &Relay) -> bool {
-        self.asked == asked(relay, self.usual)
+        self.asked == self.usual.of(&relay.http)
     }
 
     /// One more handle of the data port.
@@ -74,11 +74,6 @@ impl Ports {
     pub fn release_data(self) -> impl Sized {
         self.management_task
     }
-}
-
-fn asked(relay: &Relay, usual: IpAddr) -> [(IpAddr, u16); 2] {
-    let http = &relay.http;
-    [(http.address.unwrap_or(usual), http.port), (http.management_address.unwrap_or(usual), http.management_port)]
 }
 
 /// A single-file configuration without `server.managementPort` has everything on the data port (contract 12.1).

@@ -45,7 +45,9 @@ spec:
   relayRef: {name: shop}
   topic: order.paid
   idempotencyKeyPath: $.id
-  http: {path: /payments}
+  http:
+    path: /payments
+    auth: {bearer: {tokenFrom: {env: PAYMENTS_TOKEN}}}
 ```
 
 - A **duration** is written as in Go, such as `30s`, `1.5s` or `1h30m`. `d` stands for 24 hours. It is

@@ -35,6 +35,7 @@ pub fn of(choices: &Choices) -> Vec<Step> {
     match choices.target {
         Target::Local => {
             steps.extend(prepare_database(choices));
+            steps.extend(allow_this_machine(choices));
             steps.push(start_locally(choices));
         }
         // The plugin needs the Relay to reach the database, and workers need the table of endpoints to become ready.
@@ -106,8 +107,20 @@ fn prepare_database(choices: &Choices) -> Option<Step> {
     }
 }
 
+/// The manifests for a trial in which this machine plays the customers. Those that `init` writes never call it.
+fn trial_file(choices: &Choices) -> Option<String> {
+    (choices.job == Job::CustomerWebhooks).then(|| format!("trial-{}", choices.file()))
+}
+
+fn allow_this_machine(choices: &Choices) -> Option<Step> {
+    let purpose = "QueueBox calls no private address. For this trial alone, make a copy that may call this machine:";
+    let lines = r"      allowHttp: true\n      allowPrivateAddresses: true";
+    let copy = format!("awk '1; /endpointsFrom:/ {{print \"{lines}\"}}' {} > {}", choices.file(), trial_file(choices)?);
+    Some(Step::new(purpose, [copy]))
+}
+
 fn start_locally(choices: &Choices) -> Step {
-    let run = command(choices, "run", "");
+    let run = format!("queuebox run -f {}", trial_file(choices).unwrap_or_else(|| choices.file()));
     if choices.address.as_ref().is_none_or(|address| address.as_str().starts_with("http://127.0.0.1:8099")) {
         Step::new("Start a receiver and QueueBox, each in a terminal of its own:", ["queuebox listen".to_owned(), run])
     } else {

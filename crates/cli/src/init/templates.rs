@@ -8,8 +8,6 @@ use super::{
 };
 
 const SEPARATOR: &str = "---\n";
-/// The comment on those lines of an example that don't belong into a cluster.
-const ONLY_LOCAL: &str = "on this machine";
 
 fn example(job: Job) -> &'static str {
     match job {
@@ -91,7 +89,7 @@ pub fn check(choices: &Choices) -> Report {
 
 /// Takes secrets from a Secret with the name of the Relay, and gives the other objects names of their own.
 fn for_a_cluster(text: &str, choices: &Choices) -> String {
-    let mut text: String = text.split_inclusive('\n').filter(|line| !line.contains(ONLY_LOCAL)).collect();
+    let mut text = text.to_owned();
     for (variable, _) in variables(choices) {
         let reference = format!("{{secretKeyRef: {{name: {}, key: {variable}}}}}", choices.name);
         text = text.replace(&format!("{{env: {variable}}}"), &reference);

@@ -156,7 +156,7 @@ impl World {
 }
 
 pub fn hooks(path: &str) -> Value {
-    json!({"relayRef": {"name": "shop"}, "topic": "hook", "idempotencyKeyPath": "$.id", "http": {"path": path}})
+    json!({"relayRef": {"name": "shop"}, "topic": "hook", "idempotencyKeyPath": "$.id", "http": {"path": path, "auth": {"none": {}}}})
 }
 
 /// The spec of the usual Relay, with changes.

@@ -36,8 +36,7 @@ pub(super) fn http(checker: &Checker<'_>, spec: Option<&HttpSpec>, drain_timeout
     let data = address(checker, "spec.http.address", spec.address.as_deref());
     Http {
         address: data,
-        management_address: address(checker, "spec.http.managementAddress", spec.management_address.as_deref())
-            .or(data),
+        management_address: address(checker, "spec.http.managementAddress", spec.management_address.as_deref()),
         port,
         management_port,
         max_error_body_bytes: spec.max_error_body_size.map_or(2 << 10, |size| size.0),

@@ -22,7 +22,8 @@ pub struct HttpSpec {
     /// image.
     #[schemars(length(min = 2, max = 45))]
     pub address: Option<String>,
-    /// IP address of health, metrics, status and admin API. Default: address.
+    /// IP address of health, metrics, status and admin API. Default 127.0.0.1, or address in a cluster and in the
+    /// container image.
     #[schemars(length(min = 2, max = 45))]
     pub management_address: Option<String>,
     /// Port on which webhooks are received. Default 8080.
@@ -66,6 +67,6 @@ pub struct AdminSpec {
     /// Largest request body. Default 64KiB.
     #[schemars(extend("pattern" = POSITIVE_SIZE_PATTERN))]
     pub max_payload_size: Option<SizeText>,
-    /// Shows payloads of messages. Default true.
+    /// Shows payloads of messages, and the text of errors, which may quote them. Default true.
     pub show_payloads: Option<bool>,
 }

@@ -180,9 +180,6 @@ impl DataPort {
         let mut routes: HashMap<String, Route> = HashMap::new();
         for (source, intake) in sources {
             let path = format!("{}{}", config.base_path.trim_end_matches('/'), source.settings.path);
-            if source.auth.is_none() {
-                tracing::warn!(source = %source.name, %path, "source has no auth, so anyone who reaches it may post; set spec.http.auth of the Source");
-            }
             if let Some(other) = routes.get(&path) {
                 return Err(SamePath { path, first: other.source.name.clone(), second: source.name });
             }

@@ -42,8 +42,7 @@ fn with_every_setting() -> Observed {
 }
 
 pub(super) fn webhook() -> ObjectView {
-    let spec =
-        json!({"relayRef": {"name": "shop"}, "topic": "t", "idempotencyKeyPath": "$.id", "http": {"path": "/a"}});
+    let spec = json!({"relayRef": {"name": "shop"}, "topic": "t", "idempotencyKeyPath": "$.id", "http": {"path": "/a", "auth": {"none": {}}}});
     object("Source", "in", spec)
 }
 

@@ -473,8 +473,7 @@ fn the_plans_of_single_objects_are_that_of_the_namespace() {
     second.metadata.name = Some("second".into());
     second.metadata.uid = Some("uid-second".into());
     observed.relays.push(second);
-    let source =
-        json!({"relayRef": {"name": "shop"}, "topic": "t", "idempotencyKeyPath": "$.id", "http": {"path": "/a"}});
+    let source = json!({"relayRef": {"name": "shop"}, "topic": "t", "idempotencyKeyPath": "$.id", "http": {"path": "/a", "auth": {"none": {}}}});
     observed.sources.push(object("Source", "in", source));
     let whole = plan(&observed, &settings(), &mut Memory::default(), at(0));
     let mut parts = Plan::default();

@@ -3,8 +3,7 @@
 use super::*;
 
 fn source(name: &str, path: &str) -> ObjectView {
-    let spec =
-        json!({"relayRef": {"name": "shop"}, "topic": "t", "idempotencyKeyPath": "$.id", "http": {"path": path}});
+    let spec = json!({"relayRef": {"name": "shop"}, "topic": "t", "idempotencyKeyPath": "$.id", "http": {"path": path, "auth": {"none": {}}}});
     object("Source", name, spec)
 }
 
