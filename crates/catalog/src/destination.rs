@@ -3,10 +3,7 @@
 use std::sync::Arc;
 
 use queuebox_api::{SecretResolver, checked, connectors::http::HttpUrl};
-use queuebox_core::{
-    settings::HeaderPrecedence,
-    template::{Template, Vocabulary},
-};
+use queuebox_core::template::{Template, Vocabulary};
 use queuebox_engine::config::{BatchConfig, DestinationConfig};
 
 use crate::{
@@ -31,10 +28,8 @@ pub(crate) fn build(
         timeout: destination.connector.timeout(),
         endpoints: destination.endpoints().cloned().map(Arc::new),
         batch: destination.batch.map(|settings| BatchConfig { settings, url: url_template(destination) }),
-        protected_headers: match destination.header_precedence {
-            HeaderPrecedence::Message => Vec::new(),
-            HeaderPrecedence::Destination => destination.headers.iter().map(|(name, _)| name.clone()).collect(),
-        },
+        header_names: destination.headers.iter().map(|(name, _)| name.clone()).collect(),
+        header_precedence: destination.header_precedence,
         transform: optional_transform(destination.transform.as_ref(), KIND, &destination.name)?.map(Arc::new),
         cloud_events: cloud_events::for_engine(destination, relay),
     })

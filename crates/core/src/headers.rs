@@ -40,6 +40,33 @@ pub const RECEIVED_QUERY: &str = "x-received-query";
 /// Headers with a credential of the sender: never stored, and no origin of anything (contract 6.3).
 pub const SECRET_HEADERS: [&str; 3] = ["Authorization", "Proxy-Authorization", "Cookie"];
 
+/// The ends of the names under which gateways and clients send credentials, in lower case.
+const CREDENTIAL_ENDINGS: [&str; 13] = [
+    "api-key",
+    "apikey",
+    "authorization",
+    "cookie",
+    "credential",
+    "functions-key",
+    "jwt",
+    "jwt-assertion",
+    "oidc-data",
+    "password",
+    "secret",
+    "subscription-key",
+    "token",
+];
+
+/// Whether the name of an HTTP header says that it has a credential.
+pub fn is_credential(name: &str) -> bool {
+    let ends_with = |ending: &str| {
+        let end = name.len().checked_sub(ending.len()).map(|start| &name.as_bytes()[start..]);
+        let normal = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+        end.is_some_and(|end| end.iter().map(normal).eq(ending.bytes()))
+    };
+    CREDENTIAL_ENDINGS.into_iter().any(ends_with) && !ends_with("idempotency-token")
+}
+
 /// Headers about one hop of HTTP. `Proxy-*` belongs to them.
 const HOP_BY_HOP: [&str; 11] = [
     "host",

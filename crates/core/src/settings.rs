@@ -232,14 +232,22 @@ pub enum ClientAuthentication {
 }
 
 /// Whose header is sent if a message and its Destination have one of the same name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(description = "")]
 pub enum HeaderPrecedence {
     /// That of the message.
-    #[default]
     Message,
     /// That of the Destination.
     Destination,
+}
+
+impl HeaderPrecedence {
+    /// What holds for a message with these headers. Unless the manifest has `chosen` one, the application may replace a
+    /// header of the Destination, but the sender of a forwarded message may not.
+    pub fn of(chosen: Option<Self>, headers: &[(String, String)]) -> Self {
+        let is_forwarded = || crate::headers::last(headers, "x-inbox-id").is_some();
+        chosen.unwrap_or_else(|| if is_forwarded() { Self::Destination } else { Self::Message })
+    }
 }
 
 /// What waits when a receiver responds with `Retry-After`.

@@ -35,7 +35,7 @@ pub struct CloudEvents {
     /// The attributes in the Destination's `headers`.
     pub attributes: Vec<(String, String)>,
     /// Whether these or the headers of a message win.
-    pub precedence: HeaderPrecedence,
+    pub precedence: Option<HeaderPrecedence>,
 }
 
 impl CloudEvents {
@@ -81,7 +81,7 @@ impl CloudEvents {
             }
             false
         });
-        if self.precedence == HeaderPrecedence::Destination {
+        if HeaderPrecedence::of(self.precedence, &delivery.headers) == HeaderPrecedence::Destination {
             attributes.extend(self.attributes.iter().cloned());
         }
         attributes.insert("specversion".to_owned(), "1.0".to_owned());
@@ -172,7 +172,7 @@ mod tests {
             event_type: Template::parse("com.shop.{{ topic }}", Vocabulary::Address).unwrap(),
             data_content_type: "application/json".to_owned(),
             attributes: vec![("tenant".to_owned(), "a".to_owned())],
-            precedence: HeaderPrecedence::Message,
+            precedence: None,
         };
         settings.apply(&mut delivery).map(|()| delivery)
     }

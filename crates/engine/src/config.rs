@@ -160,8 +160,10 @@ pub struct DestinationConfig {
     pub settings: DeliverySettings,
     /// After this time the connector gives up a publish.
     pub timeout: Duration,
-    /// Headers of the destination that a message cannot replace.
-    pub protected_headers: Vec<String>,
+    /// The names in its `headers`.
+    pub header_names: Vec<String>,
+    /// Whether a message may replace those, if the manifest says it.
+    pub header_precedence: Option<queuebox_core::settings::HeaderPrecedence>,
     /// Runs on every attempt, after the route's.
     pub transform: Option<Arc<Transform>>,
     /// Sends each message as a CloudEvent.

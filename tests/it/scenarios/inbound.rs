@@ -472,3 +472,40 @@ on_servers!(
     github_same_body_two_deliveries
 );
 on_sqlserver!(keys_never_merge, join_statements_work, payload_keeps_its_digits);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sender_cannot_speak_for_the_destination_or_pass_on_credentials_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await.destination("receiver", json!({ "headers": { "X-Tenant": "ours" } }));
+    let world = world.source("plain", json!({})).source("batch", json!({ "http": { "split": true } }));
+    let world = world.source("listed", json!({ "storedHeaders": ["*", "X-Api-Key"] }));
+    let worker = world.start().await;
+    let sent = [
+        ("x-tenant", "theirs"),
+        ("x-api-key", "secret-1"),
+        ("cf-access-client-secret", "secret-2"),
+        ("x_forwarded_access_token", "secret-3"),
+        ("connection", "keep-alive, X-Hop"),
+        ("x-hop", "secret-4"),
+        ("idempotency-key", "request"),
+        ("x-shop", "kept"),
+    ];
+    for (index, (source, body, passed)) in [
+        ("plain", r#"{"id":1}"#, ["idempotency-key", "x-shop"].as_slice()),
+        ("batch", r#"[{"id":2}]"#, &["x-shop"]),
+        ("listed", r#"{"id":3}"#, &["x-api-key", "idempotency-key", "x-shop"]),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        assert_eq!(worker.post_with(source, &sent, body).await.status, 202);
+        let request = world.receiver.wait_for(index + 1, PATIENCE).await.remove(index);
+        let arrived = sent.iter().filter(|(name, value)| request.headers.get(*name).is_some_and(|it| it == value));
+        assert_eq!(Vec::from_iter(arrived.map(|(name, _)| *name)), passed, "{source}");
+        assert_eq!(request.header("x-tenant"), "ours");
+        let stored = world.db.row(&format!("SELECT headers FROM inbox WHERE source = '{source}'")).await.to_string();
+        assert_eq!(stored.matches("secret-").count(), usize::from(source == "listed"), "{stored}");
+    }
+    world.db.insert_all([crate::support::OutboxRow::new("own", 1).headers(json!({ "x-tenant": "application" }))]).await;
+    assert_eq!(world.receiver.wait_for(4, PATIENCE).await[3].header("x-tenant"), "application");
+    world.finish().await;
+}

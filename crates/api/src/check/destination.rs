@@ -204,7 +204,7 @@ impl Draft {
                 breaker: (breaker.mode.unwrap_or_default() == BreakerMode::Auto).then(|| breaker_settings(breaker)),
             },
             headers: spec.headers.clone().unwrap_or_default().into_iter().collect(),
-            header_precedence: spec.header_precedence.unwrap_or_default(),
+            header_precedence: spec.header_precedence,
             transform: self.transform.clone(),
             cloud_events: self.cloud_events.clone(),
             omitted_headers: omitted_headers::of(spec),

@@ -20,7 +20,7 @@ pub struct Destination {
     /// Sent with each message.
     pub headers: Vec<(String, String)>,
     /// Whether a message can replace them.
-    pub header_precedence: HeaderPrecedence,
+    pub header_precedence: Option<HeaderPrecedence>,
     /// `omitHeaders`.
     pub omitted_headers: OmittedHeaders,
     /// Sends several messages in a request.

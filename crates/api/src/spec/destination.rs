@@ -65,7 +65,8 @@ pub struct DestinationSpec {
     /// headerTemplates can then set them.
     #[schemars(length(max = 64), inner(length(min = 1, max = 255)))]
     pub omit_headers: Option<Vec<String>>,
-    /// Whose header is sent if the message has one of the same name: Message or Destination. Default Message.
+    /// Whose header is sent if the message has one of the same name: Message or Destination. Default Message for
+    /// the messages of your application, and Destination for those that a Source has received.
     pub header_precedence: Option<HeaderPrecedence>,
     /// Changes the payload before each attempt, after the transform of the route.
     pub transform: Option<TransformSpec>,

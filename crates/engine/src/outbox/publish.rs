@@ -7,6 +7,7 @@ use queuebox_core::{
     Class, ErrorText, Fault, FaultCode, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload},
     ports::{Delivery, destination::Freshness, outbox::FRESH_FOR},
+    settings::HeaderPrecedence,
     standard_headers::is_stale_digest,
     template::{Template, TemplateContext},
 };
@@ -104,7 +105,9 @@ impl Publisher {
         }
         let last = routes.pop().map_or(first, |(route, _)| route);
         let found = condition::first_match(&routes, &row.into()).await;
-        Ok(found.map_err(|why| Failure::Dead(DeadCode::Condition, ErrorText::quoting("it has failed", why)))?.unwrap_or(last))
+        Ok(found
+            .map_err(|why| Failure::Dead(DeadCode::Condition, ErrorText::quoting("it has failed", why)))?
+            .unwrap_or(last))
     }
 
     /// Whether a route with a condition drops a row that earlier routes may have sent here. If the conditions cannot
@@ -301,8 +304,11 @@ impl Publisher {
             }
         };
         let mut headers = headers::parse(&row.headers).map_err(Failure::Attempt)?;
-        for protected in &self.destination.protected_headers {
-            headers.retain(|(name, _)| !name.eq_ignore_ascii_case(protected));
+        let own = &self.destination.header_names;
+        if !own.is_empty()
+            && HeaderPrecedence::of(self.destination.header_precedence, &headers) == HeaderPrecedence::Destination
+        {
+            headers.retain(|(name, _)| !own.iter().any(|it| it.eq_ignore_ascii_case(name)));
         }
         if let Some(parent) = row.parent_id {
             headers::set(&mut headers, copies::ORIGINAL_ID, parent.to_string());

@@ -96,7 +96,8 @@ pub fn config(destination: Option<Arc<dyn Destination>>, change: impl FnOnce(&mu
                 breaker: None,
             },
             timeout: Duration::from_secs(30),
-            protected_headers: Vec::new(),
+            header_names: Vec::new(),
+            header_precedence: None,
             endpoints: None,
             batch: None,
             cloud_events: None,
@@ -439,7 +440,7 @@ async fn many_refused_rows_are_reported_and_stop_no_later_ones() {
     database.commit(vec![with_id(1)]);
     sleep(Duration::from_secs(2)).await;
     assert_eq!(states(&database).last(), Some(&State::Sent));
-    assert!(worker.state().dispatcher.failing.is_some_and(|why| why.contains("a trigger refuses")));
+    assert!(worker.state().dispatcher.failing.is_some_and(|why| why.whole().contains("a trigger refuses")));
     worker.abort();
 }
 

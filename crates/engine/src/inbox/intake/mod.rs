@@ -33,6 +33,7 @@ mod prepare;
 mod refused;
 mod replay;
 mod split;
+mod stored_headers;
 mod storing;
 mod streams;
 mod too_large;

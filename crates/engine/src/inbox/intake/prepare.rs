@@ -9,7 +9,6 @@ use queuebox_core::{
     message::{Consumption, DeadCode, Format, NewInboxRow},
     ports::{Admission, Received, source::Refusal},
     settings::{BodyMode, RepeatRule},
-    standard_headers::is_stale_digest,
     template::{Template, TemplateContext},
 };
 use serde_json::{Map, Value};
@@ -17,7 +16,6 @@ use serde_json::{Map, Value};
 use super::{
     Mode, SourceIntake, body_format,
     candidate::{Candidate, FormerKey, Role},
-    cloud_event,
     config::SourceConfig,
     evidence::{BODY_DIGEST, Evidence},
     form,
@@ -239,7 +237,8 @@ impl SourceIntake {
         let config = self.config();
         let ids = &self.parts.ids;
         let mut headers = attributes::stored_headers(received);
-        headers.retain(|(name, _)| !name.eq_ignore_ascii_case(BODY_DIGEST) && is_stored(config, received, name));
+        let stored = super::stored_headers::StoredHeaders::of(config, received);
+        headers.retain(|(name, _)| !name.eq_ignore_ascii_case(BODY_DIGEST) && stored.has(name));
         let evidence = Evidence::of(config, received, &key, attributes.key_origin);
         headers.extend(evidence.iter().map(|evidence| (BODY_DIGEST.to_owned(), evidence.digests())));
         let former_keys = attributes.former_key.map(|key| former_keys(config, received, key)).unwrap_or_default();
@@ -285,27 +284,6 @@ fn former_keys(config: &SourceConfig, received: &Received, (key, origin): (Strin
     let of_dead_letter =
         evidence.as_ref().map(|evidence| FormerKey { key: extended(&key, &evidence.content), evidence: None });
     of_dead_letter.into_iter().chain([FormerKey { key, evidence }]).collect()
-}
-
-/// Whether a row keeps a header. The attributes of a CloudEvent and a stored query are part of the message. A digest of
-/// bytes that the row does not keep is stored only if `storedHeaders` has its full name.
-pub(super) fn is_stored(config: &SourceConfig, received: &Received, name: &str) -> bool {
-    if !config.kind.is_broker() {
-        if name == headers::RECEIVED_QUERY {
-            return true;
-        }
-        let keeps_bytes = config.settings.body_mode == BodyMode::Bytes && !received.was_compressed;
-        if !keeps_bytes && is_stale_digest(name, config.settings.stored_headers.iter().flatten()) {
-            return false;
-        }
-    }
-    let Some(entries) = &config.settings.stored_headers else { return true };
-    let matches = |entry: &String| match entry.strip_suffix('*') {
-        Some(prefix) => headers::has_prefix(name, prefix),
-        None => name.eq_ignore_ascii_case(entry),
-    };
-    entries.iter().any(matches)
-        || config.settings.body_mode == BodyMode::CloudEvents && headers::has_prefix(name, cloud_event::PREFIX)
 }
 
 pub(super) fn dead(mut candidate: Box<Candidate>, code: DeadCode, reason: &str) -> Prepared {

@@ -19,7 +19,8 @@ use super::{
     body_format::{CONTENT_TYPE, without_byte_order_mark},
     candidate::{Candidate, Role},
     cloud_event, form,
-    prepare::{fitting, in_base64, is_stored, no_key, wrapped},
+    prepare::{fitting, in_base64, no_key, wrapped},
+    stored_headers::StoredHeaders,
     webhook::Receipt,
 };
 use crate::{
@@ -88,7 +89,8 @@ impl SourceIntake {
             attributes.idempotency_key.clone().filter(|key| key_problem("", key, self.config.limits.keys).is_none());
         let attributes = Attributes { key_origin: KeyOrigin::Trusted, ..fitting(&self.config, attributes) };
         let mut headers = stored_headers(request);
-        headers.retain(|(name, _)| is_stored(&self.config, request, name) || is_read(&self.config, name));
+        let stored = StoredHeaders::of(&self.config, request);
+        headers.retain(|(name, _)| stored.has(name) || is_read(&self.config, name));
         // As JSON text, a control character takes six bytes.
         let is_text = request.body.iter().all(|byte| !byte.is_ascii_control() || b"\t\n\r".contains(byte));
         let payload = if is_text { wrapped(&request.body) } else { in_base64(&request.body) };
