@@ -107,7 +107,7 @@ impl Translation {
     fn kafka(&mut self, kafka: &mut Map<String, Value>) {
         let first = [PROTOCOL].into_iter().chain(SASL.map(|(old, _)| old)).find(|old| is_set(kafka, old));
         let protocol = take(kafka, PROTOCOL);
-        let login: Map<String, Value> =
+        let mut login: Map<String, Value> =
             SASL.iter().filter_map(|(old, new)| Some(((*new).to_owned(), take(kafka, old)?))).collect();
         let Some(first) = first else { return };
         if is_set(kafka, "sasl") {
@@ -125,7 +125,7 @@ impl Translation {
         let advice = match (encrypts, logs_in) {
             (false, false) => "remove it".to_owned(),
             (true, false) => "use tls, which may be {}".to_owned(),
-            (false, true) => format!("use {sasl}"),
+            (false, true) => format!("use {sasl}, and with allowPlaintext: true"),
             (true, true) => format!("use tls, which may be {{}}, and {sasl}"),
         };
         self.warn(&at, format!("deprecated; {advice}"));
@@ -135,6 +135,7 @@ impl Translation {
             self.warn(&at, format!("{protocol} does not encrypt, so tls has no effect"));
         }
         if logs_in {
+            login.extend((!encrypts).then(|| ("allowPlaintext".to_owned(), json!(true))));
             kafka.insert("sasl".to_owned(), Value::Object(login));
             self.moved.extend(SASL.map(|(old, new)| (format!("{KAFKA}.sasl.{new}"), format!("{KAFKA}.{old}"))));
             self.moved.push((format!("{KAFKA}.sasl"), at));

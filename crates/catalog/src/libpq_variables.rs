@@ -1,13 +1,31 @@
-//! Environment variables of libpq that QueueBox does not read.
+//! Environment variables of libpq.
 //!
-//! They give a warning, and are neither honoured nor refused: either could stop an installation that runs with them.
+//! Those that protect the connection count as parameters of the URL, so each is honoured or refused. Those that name a
+//! place or a password are not read, and give a warning.
 
 use std::{os::unix::process::CommandExt, process::Command};
 
-use queuebox_sql::server::{Target, TlsMode};
+use queuebox_sql::{
+    connection_string::{Parameter, tls},
+    server::{Target, Tls, TlsMode, UrlError},
+};
 
 const SERVICE: &str = "QueueBox reads no service file";
-const UNSUPPORTED: &str = "QueueBox does not support it";
+/// The driver reads `PGSSLCERT` and `PGSSLKEY` itself.
+const PROTECTING: [&str; 12] = [
+    "PGSSLMODE",
+    "PGREQUIRESSL",
+    "PGSSLROOTCERT",
+    "PGCHANNELBINDING",
+    "PGSSLNEGOTIATION",
+    "PGSSLCERTMODE",
+    "PGSSLCRL",
+    "PGSSLCRLDIR",
+    "PGSSLMINPROTOCOLVERSION",
+    "PGGSSENCMODE",
+    "PGREQUIREAUTH",
+    "PGREQUIREPEER",
+];
 const HOSTADDR: &str = "PGHOSTADDR";
 /// Keeps the value of [`HOSTADDR`] for its warning.
 const HIDDEN_HOSTADDR: &str = "QUEUEBOX_IGNORED_PGHOSTADDR";
@@ -25,28 +43,49 @@ pub fn restart_without_hostaddr() -> std::io::Result<()> {
     Err(program.args(std::env::args_os().skip(1)).env_remove(HOSTADDR).env(HIDDEN_HOSTADDR, address).exec())
 }
 
+/// Adds what the variables demand to `settings`. As in libpq, a mode and an authority of the URL or the manifest win.
+/// `has_mode` says that the manifest names even the mode `Prefer`.
+pub(crate) fn protect(
+    settings: &mut Tls,
+    has_mode: bool,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<(), UrlError> {
+    let own_mode = match settings.mode {
+        TlsMode::Prefer if !has_mode => None,
+        TlsMode::Disable => Some("disable"),
+        TlsMode::Prefer => Some("prefer"),
+        TlsMode::Require => Some("require"),
+        TlsMode::VerifyCa | TlsMode::VerifyCaOnly | TlsMode::VerifyFull => Some("verify-full"),
+    };
+    let parameter = |name: &str| {
+        let value = match (name, own_mode) {
+            ("PGSSLMODE", Some(mode)) => mode.to_owned(),
+            ("PGREQUIRESSL", Some(_)) => return None,
+            ("PGSSLROOTCERT", _) if settings.ca.is_some() => return None,
+            _ => variable(name).filter(|value| !value.is_empty())?,
+        };
+        let key = name.trim_start_matches("PG").to_ascii_lowercase();
+        Some(Parameter { name: name.to_owned(), key, value, follows_password: false })
+    };
+    let demanded = tls::read(&Vec::from_iter(PROTECTING.into_iter().filter_map(parameter)), tls::Drivers::Postgres)?;
+    if own_mode != Some("verify-full") {
+        settings.mode = demanded.mode;
+    }
+    settings.is_demanded |= demanded.is_demanded;
+    settings.ca = settings.ca.take().or(demanded.ca);
+    Ok(())
+}
+
 /// A warning for each variable with which libpq would connect otherwise than `target` says. None shows a value.
 pub(crate) fn warnings(target: &Target, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {
     let is_set = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
     let is = |name: &str, values: &[&str]| variable(name).is_some_and(|value| values.contains(&value.as_str()));
     let differs = |name: &str, used: &str| is_set(name) && !is(name, &[used]);
-    let encrypts = !matches!(target.tls.mode, TlsMode::Disable | TlsMode::Prefer);
-    let verifies = encrypts && target.tls.mode != TlsMode::Require;
     // As in libpq, a variable only replaces a default.
     let has_default_host = target.host == "localhost";
     let has_default_database = target.username.current().is_ok_and(|name| *name == *target.database);
     let set = |field: &str| format!("set database.postgres.{field}, or say it in the URL");
     let variables = [
-        ("PGSSLMODE", !encrypts && is("PGSSLMODE", &["require"]), set("tls.mode to Require")),
-        ("PGSSLMODE", !verifies && is("PGSSLMODE", &["verify-ca", "verify-full"]), set("tls.mode to VerifyFull")),
-        ("PGREQUIRESSL", !encrypts && is("PGREQUIRESSL", &["1"]), set("tls.mode to Require")),
-        ("PGCHANNELBINDING", !verifies && is("PGCHANNELBINDING", &["require"]), set("tls.mode to VerifyFull")),
-        ("PGSSLROOTCERT", !verifies && is_set("PGSSLROOTCERT"), set("tls.mode to VerifyFull")),
-        ("PGSSLCRL", is_set("PGSSLCRL"), UNSUPPORTED.to_owned()),
-        ("PGSSLCRLDIR", is_set("PGSSLCRLDIR"), UNSUPPORTED.to_owned()),
-        ("PGSSLMINPROTOCOLVERSION", is("PGSSLMINPROTOCOLVERSION", &["TLSv1.3"]), UNSUPPORTED.to_owned()),
-        ("PGGSSENCMODE", is("PGGSSENCMODE", &["require"]), UNSUPPORTED.to_owned()),
-        ("PGREQUIREAUTH", is_set("PGREQUIREAUTH"), UNSUPPORTED.to_owned()),
         ("PGSERVICE", is_set("PGSERVICE"), SERVICE.to_owned()),
         ("PGHOST", has_default_host && differs("PGHOST", &target.host), set("host")),
         (HOSTADDR, differs(HIDDEN_HOSTADDR, &target.host), set("host")),
@@ -67,12 +106,33 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_variable_that_protects_the_connection_is_honoured_or_refused() {
+        for (query, name, value, mode) in [
+            ("", "PGSSLMODE", "verify-full", Some(TlsMode::VerifyFull)),
+            ("", "PGSSLMODE", "require", Some(TlsMode::Require)),
+            ("", "PGSSLMODE", "", Some(TlsMode::Prefer)),
+            ("", "PGSSLMODE", "verify", None),
+            ("", "PGREQUIRESSL", "1", Some(TlsMode::Require)),
+            ("", "PGCHANNELBINDING", "require", Some(TlsMode::VerifyFull)),
+            ("", "PGSSLCRL", "/crl.pem", None),
+            ("", "PGSSLMINPROTOCOLVERSION", "TLSv1.3", None),
+            ("", "PGGSSENCMODE", "require", None),
+            ("", "PGGSSENCMODE", "disable", Some(TlsMode::Prefer)),
+            ("?sslmode=disable", "PGSSLMODE", "require", Some(TlsMode::Disable)),
+            ("?sslmode=disable", "PGCHANNELBINDING", "require", None),
+            ("?sslmode=require", "PGSSLROOTCERT", "/ca.pem", Some(TlsMode::VerifyFull)),
+            ("?sslmode=verify-ca", "PGSSLMODE", "disable", Some(TlsMode::VerifyCa)),
+        ] {
+            let mut tls = PostgresConfig::from_url(&format!("postgres://u@h/d{query}")).unwrap().target.tls;
+            let result = protect(&mut tls, false, |asked| (asked == name).then(|| value.to_owned()));
+            assert!(result.as_ref().err().is_none_or(|error| error.to_string().contains(name)), "{result:?}");
+            assert_eq!(result.ok().map(|()| tls.mode), mode, "{query} {name}={value}");
+        }
+    }
+
+    #[test]
     fn only_a_variable_that_would_change_the_connection_is_named() {
         for (url, name, value, hint) in [
-            ("u@h/d", "PGSSLMODE", "require", Some("tls.mode to Require")),
-            ("u@h/d?sslmode=require", "PGSSLMODE", "verify-full", Some("tls.mode to VerifyFull")),
-            ("u@h/d?sslmode=verify-ca", "PGSSLMODE", "verify-full", None),
-            ("u@h/d", "PGSSLMODE", "prefer", None),
             ("u@h/d", "PGPORT", "6432", Some("postgres.port")),
             ("u@h:6432/d", "PGPORT", "5432", None),
             ("u@/d", "PGHOST", "db", Some("postgres.host")),

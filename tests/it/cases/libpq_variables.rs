@@ -29,6 +29,19 @@ async fn pghostaddr_does_not_replace_the_host() {
 }
 
 #[tokio::test]
+async fn pgsslmode_keeps_a_command_off_a_server_without_tls() {
+    let (folder, url) = (manifests(), testkit::postgres().await.fresh_database().await);
+    let migrate = |url: &str| {
+        let program = Process::queuebox(["migrate", "-f", "relay.yaml"]).dir(folder.path());
+        program.env("DATABASE_URL", url).env("PGSSLMODE", "verify-full").run(PATIENCE)
+    };
+    let (status, _, log) = migrate(&url).await;
+    assert!(!status.success() && log.contains("TLS"), "{log}");
+    let (status, _, log) = migrate(&format!("{url}?sslmode=disable")).await;
+    assert!(status.success(), "{log}");
+}
+
+#[tokio::test]
 async fn new_connections_show_a_renewed_pgsslcert() {
     let authority = Authority::new();
     let (shown, client, renewed) = (authority.server(), authority.client("first"), authority.client("second"));

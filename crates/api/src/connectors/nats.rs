@@ -256,6 +256,13 @@ fn check_servers(checker: &Checker<'_>, at: &str, fields: &NatsFields<'_>) -> Co
         (rest.is_empty() || rest.contains(char::is_whitespace)).then_some("must contain a host")
     });
     let login = check_login(checker, at, fields);
+    let has_tls = fields.tls.is_some() || fields.tls_first == Some(true);
+    let names_no_protocol = fields.servers.split(',').any(|server| !server.contains("://"));
+    // The other logins send only a signature.
+    if matches!(login, Login::Password { .. } | Login::Token(_)) && names_no_protocol && !has_tls {
+        let hint = "begin each server with tls://, or with nats:// if it has no TLS";
+        checker.error_with_hint(&format!("{at}.servers"), "the password or token may be sent unencrypted", hint);
+    }
     let is_invalid = |c: char| c.is_whitespace() || c.is_control() || ".*>".contains(c);
     if fields.domain.is_some_and(|domain| domain.contains(is_invalid)) {
         checker.error(&format!("{at}.domain"), "must not contain whitespace, dots, * or >");

@@ -177,6 +177,7 @@ impl Reading<'_> {
             }
         };
         if uses_sasl {
+            sasl.extend((!uses_tls).then(|| ("allowPlaintext".to_owned(), json!(true))));
             rest.insert("sasl".to_owned(), Value::Object(sasl));
         } else if !sasl.is_empty() {
             self.warning(path, "sasl is not used: securityProtocol is neither SASL_PLAINTEXT nor SASL_SSL");

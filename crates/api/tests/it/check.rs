@@ -297,17 +297,31 @@ fn an_authority_is_verified_against_and_a_secret_fills_in_what_is_not_said() {
 }
 
 #[test]
-fn a_password_without_encryption_is_a_warning() {
-    let warnings = |tls: &str| {
-        let sasl = "sasl: {mechanism: PLAIN, username: u, passwordFrom: {env: P}}";
-        let spec = format!("{{kafka: {{bootstrapServers: \"k:9092\", topic: t, {sasl}{tls}}}}}");
-        let report = report(&around(&[("Destination", "out", &spec)]), Target::Local);
-        assert!(report.problems.is_empty(), "{:?}", report.problems);
-        report.warnings.iter().map(ToString::to_string).collect::<Vec<_>>()
+fn a_password_is_sent_without_encryption_only_if_the_manifest_says_so() {
+    let kafka = |mechanism: &str, in_sasl: &str, tls: &str| {
+        let sasl = format!("sasl: {{mechanism: {mechanism}, username: u, passwordFrom: {{env: P}}{in_sasl}}}");
+        format!("{{kafka: {{bootstrapServers: \"k:9092\", topic: t, {sasl}{tls}}}}}")
     };
-    let said = "m.yaml: Destination/out: spec.kafka.sasl: the password is sent unencrypted; set tls: {}";
-    assert_eq!(warnings(""), [said]);
-    assert_eq!(warnings(", tls: {}"), [""; 0]);
+    let nats = |servers: &str| format!("{{nats: {{servers: {servers}, subject: s, tokenFrom: {{env: T}}}}}}");
+    for (spec, refused) in [
+        (kafka("PLAIN", "", ""), Some("spec.kafka.sasl")),
+        (kafka("PLAIN", ", allowPlaintext: false", ""), Some("spec.kafka.sasl")),
+        (kafka("PLAIN", ", allowPlaintext: true", ""), None),
+        (kafka("PLAIN", "", ", tls: {}"), None),
+        (kafka("SCRAM-SHA-256", "", ""), None),
+        (nats("'n:4222'"), Some("spec.nats.servers")),
+        (nats("'tls://m,n'"), Some("spec.nats.servers")),
+        (nats("'n:4222', tls: {}"), None),
+        (nats("'nats://n'"), None),
+    ] {
+        let report = report(&around(&[("Destination", "out", &spec)]), Target::Local);
+        assert_eq!(
+            Vec::from_iter(report.problems.iter().map(|it| it.path.as_str())),
+            Vec::from_iter(refused),
+            "{spec}"
+        );
+        assert!(report.warnings.is_empty(), "{:?}", report.warnings);
+    }
 }
 
 #[test]
@@ -322,7 +336,10 @@ fn broker_settings_that_cannot_work_are_named() {
         ("nats: {servers: n, subject: s, credentialsFrom: {env: C}, tlsFirst: true}", ""),
         ("nats: {servers: n, subject: s, tokenFrom: {env: T}, nkeyFrom: {env: K}}", "one of tokenFrom and nkeyFrom"),
         ("kafka: {bootstrapServers: 'k:1', topic: t, sasl: {mechanism: OAUTHBEARER}}", "one of tokenFrom, oauth2"),
-        ("kafka: {bootstrapServers: 'k:1', topic: t, sasl: {mechanism: OAUTHBEARER}}", "token is sent unencrypted"),
+        (
+            "kafka: {bootstrapServers: 'k:1', topic: t, sasl: {mechanism: OAUTHBEARER}}",
+            "token would be sent unencrypted",
+        ),
         ("kafka: {bootstrapServers: 'k:1', topic: t, sasl: {mechanism: PLAIN, tokenFrom: {env: T}}}", "no effect"),
         ("cloudEvents: {}, headers: {ce-tenant: a, Content-Type: a/b+json}, nats: {servers: n, subject: s}", ""),
         ("cloudEvents: {source: 'a b'}, nats: {servers: n, subject: s}", "spec.cloudEvents.source: must be a URI"),

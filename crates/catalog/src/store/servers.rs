@@ -205,6 +205,14 @@ fn postgres_server(server: &checked::Server, secrets: &Arc<dyn SecretResolver>) 
         login => PostgresConfig::new(target(login, secrets)?),
     };
     set_tls(&mut config.target.tls, server, secrets)?;
+    libpq_variables::protect(&mut config.target.tls, server.tls.has_mode, |name| std::env::var(name).ok()).map_err(
+        |error| {
+            Fault::misconfigured(
+                "environment",
+                format!("an environment variable counts as a part of the database URL: {error}"),
+            )
+        },
+    )?;
     Ok(config)
 }
 

@@ -71,6 +71,8 @@ pub struct SaslSpec {
     pub oauth2: Option<OAuth2Spec>,
     /// Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER, instead of tokenFrom.
     pub aws_iam: Option<AwsIamSpec>,
+    /// Lets PLAIN or OAUTHBEARER send the password or token without tls. Default false.
+    pub allow_plaintext: Option<bool>,
 }
 
 /// A SASL login.
@@ -104,9 +106,10 @@ pub(super) fn check(checker: &Checker<'_>, at: &str, spec: &SaslSpec, cluster: &
     for (field, _) in unused.iter().filter(|(_, is_set)| *is_set) {
         checker.error(&format!("{at}.{field}"), format!("has no effect with {}; remove it", spec.mechanism.as_str()));
     }
-    if !is_encrypted && (has_token || spec.mechanism == SaslMechanism::Plain) {
+    if !is_encrypted && spec.allow_plaintext != Some(true) && (has_token || spec.mechanism == SaslMechanism::Plain) {
         let secret = if has_token { "token" } else { "password" };
-        checker.warning(at, format!("the {secret} is sent unencrypted; set tls: {{}}"));
+        let hint = "add \"tls: {}\" next to sasl; if the cluster has no TLS, add \"allowPlaintext: true\" to sasl";
+        checker.error_with_hint(at, &format!("the {secret} would be sent unencrypted"), hint);
     }
     if has_token {
         checker.exactly_one(at, &of_token);
