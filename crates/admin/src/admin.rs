@@ -34,15 +34,12 @@ use crate::{
     Readiness,
     answer::{Answer, Failure},
     audience::Audience,
+    credentials::{AdminAuth, Credentials, revocation},
     pause::{Pausing, set_paused},
     replay::{self, Caller, Request, Verb},
     tail,
     transform_test::TransformTest,
 };
-
-/// Checks the credentials of a request over its headers and its body as received. The error names the check that
-/// failed, never a credential.
-pub type AdminAuth = Arc<dyn Fn(&HeaderMap, &[u8]) -> Result<Role, String> + Send + Sync>;
 
 /// What a caller may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -178,8 +175,10 @@ async fn let_in(admin: &Admin, request: HttpRequest) -> Result<HttpRequest, Fail
             return Err(Failure::new(StatusCode::FORBIDDEN, error));
         }
     }
+    let target = format!("/admin{}", head.uri.path_and_query().map_or("", |it| it.as_str()));
+    let credentials = Arc::new(Credentials::of(&head.method, &target, &head.headers, &body));
     if let Some(auth) = &admin.auth {
-        let role = auth(&head.headers, &body).map_err(|refusal| Failure::new(StatusCode::UNAUTHORIZED, refusal))?;
+        let role = auth(&credentials).map_err(|refusal| Failure::new(StatusCode::UNAUTHORIZED, refusal))?;
         let only_reads = head.method.is_safe() || head.uri.path() == "/wait";
         if role == Role::ReadOnly && !only_reads {
             return Err(Failure::new(StatusCode::FORBIDDEN, READ_ONLY));
@@ -189,6 +188,7 @@ async fn let_in(admin: &Admin, request: HttpRequest) -> Result<HttpRequest, Fail
         return Err(Failure::invalid("a POST accepts no parameters; use fields of the body instead"));
     }
     let from = peer.map(|peer| format!(" from {peer}"));
+    head.extensions.insert(credentials);
     head.extensions.insert(Caller(format!("admin API{}", from.unwrap_or_default())));
     Ok(HttpRequest::from_parts(head, Body::from(body)))
 }
@@ -328,8 +328,14 @@ fn number(text: &str) -> Value {
     text.parse::<u64>().map_or_else(|_| Value::from(text), Value::from)
 }
 
-async fn follow(State(admin): Shared, uri: Uri) -> Result<Response, Failure> {
-    tail::follow(&admin.tail, &admin.readiness, &uri, admin.audience)
+async fn follow(
+    State(admin): Shared,
+    Extension(credentials): Extension<Arc<Credentials>>,
+    uri: Uri,
+) -> Result<Response, Failure> {
+    let auth = admin.auth.clone();
+    let revoked = revocation(move || std::future::ready(auth.as_ref().is_none_or(|auth| auth(&credentials).is_ok())));
+    tail::follow(&admin.tail, &admin.readiness, &uri, admin.audience, revoked)
 }
 
 async fn test_transform(State(admin): Shared, body: Bytes) -> Response {

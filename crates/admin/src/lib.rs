@@ -22,6 +22,7 @@ mod audience;
 mod cause_log;
 mod causes;
 mod console;
+mod credentials;
 mod database_check;
 pub mod diff;
 mod download;
@@ -60,11 +61,14 @@ use queuebox_core::ports::{
 use queuebox_engine::{inbox::intake::WebhookReplay, metrics::Metrics, tail::Tail, worker::WorkerState};
 use tokio::sync::watch;
 
-use crate::{admin::Admin, answer::Failure, audience::Audience, database_check::DatabaseCheck, transform_test::TransformTest};
+use crate::{
+    admin::Admin, answer::Failure, audience::Audience, database_check::DatabaseCheck, transform_test::TransformTest,
+};
 pub use crate::{
-    admin::{AdminAuth, Role},
+    admin::Role,
     cause_log::{CauseLog, watch_causes},
-    console::{ConsoleAccess, LoginSecrets, Rates},
+    console::{ConsoleAccess, LogOuts, LoginSecrets, Rates},
+    credentials::{AdminAuth, Credentials},
     late::LateDescriptions,
     startup_router::StartupRouter,
 };
@@ -133,6 +137,8 @@ pub struct ManagementParts {
     pub admin_auth: Option<AdminAuth>,
     /// Who may open the console.
     pub console: ConsoleAccess,
+    /// The sessions of the console that have ended.
+    pub log_outs: LogOuts,
     /// How many messages each destination received recently. [`watch_causes`] maintains it.
     pub rates: Rates,
     /// Version of this binary.
@@ -230,7 +236,9 @@ fn status_route<S: Clone + Send + Sync + 'static>(
     database: Arc<DatabaseCheck>,
     audience: Audience,
 ) -> MethodRouter<S> {
-    get(move |uri: Uri| async move { Json(status::status(&parts, &database, uri.query() == Some("count=now"), audience).await) })
+    get(move |uri: Uri| async move {
+        Json(status::status(&parts, &database, uri.query() == Some("count=now"), audience).await)
+    })
 }
 
 /// Converts a size of a manifest. A value above the range of this machine means no limit.

@@ -143,9 +143,15 @@ impl Follower {
     }
 }
 
-/// `/admin/tail`.
-pub(crate) fn follow(tail: &Tail, readiness: &watch::Receiver<Readiness>, uri: &Uri, audience: Audience) -> Result<Response, Failure> {
-    stream(tail, readiness, Filter::of(uri)?, audience)
+/// `/admin/tail`, until access is `revoked`.
+pub(crate) fn follow(
+    tail: &Tail,
+    readiness: &watch::Receiver<Readiness>,
+    uri: &Uri,
+    audience: Audience,
+    revoked: impl Future<Output = ()> + Send + 'static,
+) -> Result<Response, Failure> {
+    Ok(response(lines(tail, readiness, Filter::of(uri)?, audience)?.take_until(revoked)))
 }
 
 /// `/tail`, for everyone who reaches the port.
@@ -154,13 +160,12 @@ pub(crate) fn open(tail: &Tail, readiness: &watch::Receiver<Readiness>, uri: &Ur
     if filter.is_private() {
         return Err(Failure::invalid("only /admin/tail shows endpoint, topic and key; set Relay.spec.admin"));
     }
-    stream(tail, readiness, filter, Audience::Anyone)
+    Ok(response(lines(tail, readiness, filter, Audience::Anyone)?))
 }
 
-/// The lines of [`lines`] as a body.
-fn stream(tail: &Tail, readiness: &watch::Receiver<Readiness>, filter: Filter, audience: Audience) -> Result<Response, Failure> {
-    let lines = lines(tail, readiness, filter, audience)?.map(|line| Ok::<_, Infallible>(Bytes::from(line)));
-    Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response())
+fn response(lines: impl Stream<Item = String> + Send + 'static) -> Response {
+    let lines = lines.map(|line| Ok::<_, Infallible>(Bytes::from(line)));
+    ([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(lines)).into_response()
 }
 
 /// One line for each outcome, until the client disconnects or the worker stops.
@@ -169,7 +174,7 @@ pub(crate) fn lines(
     readiness: &watch::Receiver<Readiness>,
     filter: Filter,
     audience: Audience,
-) -> Result<impl Stream<Item = String> + Send + 'static, Failure> {
+) -> Result<impl Stream<Item = String> + Send + use<>, Failure> {
     let Some(watch) = tail.watch() else {
         return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "Too many clients already follow this worker"));
     };

@@ -167,6 +167,7 @@ impl World {
             cause_log: CauseLog::default(),
             late: LateDescriptions::default(),
             admin_auth: None,
+            log_outs: LogOuts::default(),
             console: ConsoleAccess::default(),
             rates: Rates::default(),
             version: "1.2.3",
@@ -339,7 +340,7 @@ async fn causes_have_their_reason_and_duration() {
     let failing = |state: &mut WorkerState| {
         let hook = hook(state);
         hook.failing = Some((11, ago(80)));
-        hook.last_failure = Some(("HTTP 500 out of paper".to_owned(), ago(4)));
+        hook.last_failure = Some((queuebox_core::ErrorText::quoting("HTTP 500", "HTTP 500 out of paper"), ago(4)));
         hook.flow.public_failure = "HTTP 500".to_owned();
     };
     let why = "11 attempts in a row failed, the last one 4s ago: HTTP 500";
@@ -390,7 +391,7 @@ async fn old_failure_is_no_cause_where_nothing_waits() {
             let hook = hook(state);
             (hook.in_flight, hook.retries_until) = (0, Some(retries_until));
             hook.failing = Some((5, ago(80)));
-            hook.last_failure = Some(("HTTP 500".to_owned(), ago(60)));
+            hook.last_failure = Some(("HTTP 500".into(), ago(60)));
         }
     };
     let later = Instant::now() + Duration::from_secs(60);
@@ -538,9 +539,9 @@ async fn the_admin_api_is_404_when_it_is_off() {
 }
 
 fn with_token(world: &mut World) {
-    world.parts.admin_auth = Some(Arc::new(|headers, body| {
-        let is_right =
-            headers.get(header::AUTHORIZATION).is_some_and(|token| token == "Bearer right") && body != b"bad";
+    world.parts.admin_auth = Some(Arc::new(|Credentials { headers, signed, .. }| {
+        let is_right = headers.get(header::AUTHORIZATION).is_some_and(|token| token == "Bearer right")
+            && !signed.ends_with(b"\nbad");
         if is_right { Ok(Role::Admin) } else { Err("bearer token does not match".to_owned()) }
     }));
 }
@@ -717,8 +718,7 @@ fn outcome(number: u32, topic: &str, status: Status) -> Outcome {
         destination: Some("events".to_owned()),
         attempt: 0,
         created_at_us: Some(1_790_000_000_000_000),
-        error: (status != Status::Sent).then(|| "401 for https://u:canary-7731@wh.example".to_owned()),
-        failure_summary: None,
+        error: (status != Status::Sent).then(|| "401 for https://u:canary-7731@wh.example".into()),
     }
 }
 

@@ -9,8 +9,8 @@ use std::{
 use axum::Router;
 use futures::FutureExt as _;
 use queuebox_admin::{
-    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, LateDescriptions, ManagementParts, Rates, Readiness, Role,
-    SourceStatus, watch_causes,
+    AdminAuth, CaptureStatus, CauseLog, ConsoleAccess, Credentials, LateDescriptions, LogOuts, ManagementParts, Rates,
+    Readiness, Role, SourceStatus, watch_causes,
 };
 use queuebox_api::{
     SecretResolver,
@@ -94,6 +94,7 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
             async move { worker.count_backlog(COUNT_MAX).await }.boxed()
         }),
         history: parts.database.store.clone(),
+        log_outs: LogOuts::in_database(parts.database.store.clone()),
         webhooks: parts.webhooks,
         pauses: parts.database.store.clone(),
         schema: parts.database.store,
@@ -166,13 +167,19 @@ pub fn admin_auth(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> 
     let authenticator = |auth: &checked::InboundAuth| Authenticator::new(inbound_auth(auth, secrets));
     let full = authenticator(admin.auth.as_ref()?);
     let read_only = admin.read_only.clone().map(|token| authenticator(&checked::InboundAuth::Bearer(token)));
-    Some(Arc::new(move |headers, body| {
+    let hint = match admin.auth {
+        Some(checked::InboundAuth::Signature { .. }) => {
+            "; the signed body begins with a line that has the method, the path and the query, such as \"POST /admin/replay\""
+        }
+        _ => "",
+    };
+    Some(Arc::new(move |Credentials { headers, signed, received_at }| {
         // Signatures are valid for a limited time. Only here the local clock matters (contract 10.1).
-        let check = |it: &Authenticator| it.check(headers, body, jiff::Timestamp::now());
+        let check = |it: &Authenticator| it.check(headers, signed, *received_at);
         match check(&full) {
             Ok(()) => Ok(Role::Admin),
             Err(_) if read_only.as_ref().is_some_and(|it| check(it).is_ok()) => Ok(Role::ReadOnly),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(format!("{error}{hint}")),
         }
     }))
 }

@@ -168,7 +168,11 @@ function followTail(table) {
   let count = 0;
   const events = new EventSource(table.dataset.events);
   events.onopen = () => (state.textContent = "Waiting for messages. New ones appear here.");
-  events.onerror = () => (state.textContent = "QueueBox does not answer. Trying again…");
+  events.onerror = () => {
+    // A browser connects again after the end of a stream, but gives up when it is refused.
+    const isRefused = events.readyState === EventSource.CLOSED;
+    state.textContent = isRefused ? "The stream has ended. Reload the page." : "QueueBox does not answer. Trying again…";
+  };
   events.onmessage = (event) => {
     const outcome = JSON.parse(event.data);
     if (outcome.missed) {

@@ -16,6 +16,7 @@ mod fan_out;
 mod hold_key;
 mod inbound;
 mod letters;
+mod marked_data;
 mod order;
 mod pause;
 mod pull;
@@ -26,6 +27,8 @@ mod sending;
 mod stand_by;
 mod wait;
 
+#[cfg(feature = "all")]
+mod access;
 #[cfg(feature = "all")]
 mod advice;
 #[cfg(feature = "all")]

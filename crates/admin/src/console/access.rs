@@ -1,7 +1,7 @@
 //! Who may use the console, and their sessions (contract 12.7).
 //!
 //! A session holds no credential: it is signed with the secret that opened it, so that every worker of the Relay
-//! accepts it and it ends when the secret is changed.
+//! accepts it and it ends when the secret is changed. [`super::log_outs`] ends a single one.
 
 use std::sync::Arc;
 
@@ -34,6 +34,14 @@ pub enum ConsoleAccess {
 pub(super) const SESSION_SECONDS: i64 = 12 * 3_600;
 const SESSION: &str = "queuebox-session";
 
+/// A login. Its cookie is `ENDS_AT.SLOT.SEAL`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Session {
+    /// In seconds since 1970.
+    pub ends_at: i64,
+    pub slot: u16,
+}
+
 /// Who looks at a page.
 #[derive(Debug, Clone)]
 pub(super) struct Visitor {
@@ -41,8 +49,8 @@ pub(super) struct Visitor {
     pub name: String,
     /// Goes into each form.
     pub form_token: String,
-    /// By a login, which can be ended.
-    pub has_session: bool,
+    /// The login that Log out ends.
+    pub session: Option<Session>,
     pub role: Role,
 }
 
@@ -64,9 +72,9 @@ pub(super) fn is_same_origin(headers: &HeaderMap) -> bool {
     }
 }
 
-fn seal(secret: &str, ends_at: i64) -> Option<Hmac<Sha256>> {
+fn seal(secret: &str, Session { ends_at, slot }: Session) -> Option<Hmac<Sha256>> {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).ok()?;
-    mac.update(format!("queuebox console session until {ends_at}").as_bytes());
+    mac.update(format!("queuebox console session {slot} until {ends_at}").as_bytes());
     Some(mac)
 }
 
@@ -76,27 +84,32 @@ fn now() -> i64 {
 
 /// The cookie of a new session, if `entered` is one of the secrets.
 pub(super) fn open_session(entered: &str, secrets: &[(String, Role)]) -> Option<String> {
-    let ends_at = now() + SESSION_SECONDS;
-    let sealed = seal(entered, ends_at)?.finalize().into_bytes();
+    let slot = queuebox_core::Uuid::new_v4().as_u128() as u16 % super::log_outs::SLOTS;
+    let session = Session { ends_at: now() + SESSION_SECONDS, slot };
+    let sealed = seal(entered, session)?.finalize().into_bytes();
     let is_known = |(secret, _): &(String, Role)| {
-        !secret.is_empty() && seal(secret, ends_at).is_some_and(|mac| mac.verify(&sealed).is_ok())
+        !secret.is_empty() && seal(secret, session).is_some_and(|mac| mac.verify(&sealed).is_ok())
     };
     let hex: String = sealed.iter().map(|byte| format!("{byte:02x}")).collect();
-    secrets.iter().any(is_known).then(|| format!("{ends_at}.{hex}"))
+    secrets.iter().any(is_known).then(|| format!("{}.{slot}.{hex}", session.ends_at))
 }
 
-/// Returns the role of a valid session.
-pub(super) fn session_role(headers: &HeaderMap, secrets: &[(String, Role)]) -> Option<Role> {
+/// Returns the session of a request with its role, if one of the secrets has opened it and its time is not over.
+pub(super) fn session_of(headers: &HeaderMap, secrets: &[(String, Role)]) -> Option<(Session, Role)> {
     let sealed = || {
-        let (ends_at, hex) = cookie(headers, SESSION)?.split_once('.')?;
+        let (ends_at, rest) = cookie(headers, SESSION)?.split_once('.')?;
+        let (slot, hex) = rest.split_once('.')?;
         let ends_at = ends_at.parse().ok().filter(|ends_at| *ends_at > now())?;
         let byte = |index| u8::from_str_radix(hex.get(index..index + 2)?, 16).ok();
-        Some((ends_at, (0..hex.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>()?))
+        Some((
+            Session { ends_at, slot: slot.parse().ok()? },
+            (0..hex.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>()?,
+        ))
     };
-    let (ends_at, bytes) = sealed()?;
+    let (session, bytes) = sealed()?;
     let fits =
-        |secret: &str| !secret.is_empty() && seal(secret, ends_at).is_some_and(|mac| mac.verify_slice(&bytes).is_ok());
-    secrets.iter().find(|(secret, _)| fits(secret)).map(|(_, role)| *role)
+        |secret: &str| !secret.is_empty() && seal(secret, session).is_some_and(|mac| mac.verify_slice(&bytes).is_ok());
+    secrets.iter().find(|(secret, _)| fits(secret)).map(|(_, role)| (session, *role))
 }
 
 pub(super) fn with_session(response: Response, session: Option<&str>) -> Response {

@@ -17,11 +17,14 @@ use queuebox_core::Uuid;
 
 use super::{
     Console,
-    access::{ConsoleAccess, SESSION_SECONDS, Visitor, cookie, is_same_origin, session_role, with_cookie},
+    access::{ConsoleAccess, SESSION_SECONDS, Session, Visitor, cookie, is_same_origin, session_of, with_cookie},
     login,
     page::Problem,
 };
-use crate::admin::{READ_ONLY, Role};
+use crate::{
+    Credentials,
+    admin::{READ_ONLY, Role},
+};
 
 /// The cookie with the token of forms.
 const FORM: &str = "queuebox-form";
@@ -31,8 +34,13 @@ pub(super) async fn guard(State(console): State<Arc<Console>>, mut request: Requ
     let headers = request.headers();
     let known_token = cookie(headers, FORM).filter(|token| Uuid::parse_str(token).is_ok()).map(str::to_owned);
     let form_token = known_token.clone().unwrap_or_else(|| Uuid::new_v4().to_string());
-    let response = match admit(&console, &request, form_token.clone()) {
+    // A proxy that signs its requests signs them without a body.
+    let target = request.uri().path_and_query().map_or("", |it| it.as_str());
+    let credentials = Arc::new(Credentials::of(request.method(), target, headers, &[]));
+    let login = login_of(&console, &credentials).await;
+    let response = match admit(&console, &request, login, form_token.clone()) {
         Ok(visitor) => {
+            request.extensions_mut().insert(credentials);
             request.extensions_mut().insert(visitor);
             next.run(request).await
         }
@@ -41,32 +49,53 @@ pub(super) async fn guard(State(console): State<Arc<Console>>, mut request: Requ
     if known_token.is_some() { response } else { with_cookie(response, FORM, &form_token, SESSION_SECONDS) }
 }
 
-fn admit(console: &Console, request: &Request, form_token: String) -> Result<Visitor, Box<Response>> {
+fn admit(
+    console: &Console,
+    request: &Request,
+    login: Option<Login>,
+    form_token: String,
+) -> Result<Visitor, Box<Response>> {
     let headers = request.headers();
     if request.method() != Method::GET && !is_same_origin(headers) {
         return Err(Box::new(Problem::forbidden("This request came from another web site.").into_response()));
     }
     let peer = request.extensions().get::<ConnectInfo<SocketAddr>>();
     let from = peer.map(|peer| format!(" from {}", peer.0)).unwrap_or_default();
-    let (name, has_session, role) = match &console.access {
+    let (name, session, role) = match &console.access {
         ConsoleAccess::Open if !queuebox_pages::is_asked_locally(headers) => {
             let why = "Without admin.auth the console answers to localhost and to IP addresses only, and never behind a proxy.";
             return Err(Box::new(Problem::forbidden(why).into_response()));
         }
-        ConsoleAccess::Open => ("no login".to_owned(), false, Role::Admin),
-        ConsoleAccess::Login(secrets) => match (session_role(headers, &secrets()), role_by_proxy(console, headers)) {
-            (Some(role), _) => ("logged in".to_owned(), true, role),
-            (None, Some(role)) => (user_of_proxy(headers, role), false, role),
-            (None, None) => return Err(Box::new(login::ask(console, request))),
+        ConsoleAccess::Open => ("no login".to_owned(), None, Role::Admin),
+        ConsoleAccess::Login(_) | ConsoleAccess::Off => match login {
+            Some(Login::Session(session, role)) => ("logged in".to_owned(), Some(session), role),
+            Some(Login::ByProxy(role)) => (user_of_proxy(headers, role), None, role),
+            None => return Err(Box::new(login::ask(console, request))),
         },
-        ConsoleAccess::Off => return Err(Box::new(login::ask(console, request))),
     };
-    Ok(Visitor { name: format!("console, {name}{from}"), form_token, has_session, role })
+    Ok(Visitor { name: format!("console, {name}{from}"), form_token, session, role })
 }
 
-/// A proxy in front adds credentials to each request. A signature would be one over an empty body.
-fn role_by_proxy(console: &Console, headers: &HeaderMap) -> Option<Role> {
-    console.parts.admin_auth.as_ref()?(headers, &[]).ok()
+/// How a caller has proven its role.
+enum Login {
+    Session(Session, Role),
+    /// A proxy in front adds credentials to each request.
+    ByProxy(Role),
+}
+
+async fn login_of(console: &Console, credentials: &Credentials) -> Option<Login> {
+    let ConsoleAccess::Login(secrets) = &console.access else { return None };
+    if let Some((session, role)) = session_of(&credentials.headers, &secrets())
+        && !console.parts.log_outs.has_ended(session).await
+    {
+        return Some(Login::Session(session, role));
+    }
+    console.parts.admin_auth.as_ref()?(credentials).ok().map(Login::ByProxy)
+}
+
+/// Whether a caller who was let in would be let in again.
+pub(super) async fn still_has_access(console: Arc<Console>, credentials: Arc<Credentials>) -> bool {
+    matches!(console.access, ConsoleAccess::Open) || login_of(&console, &credentials).await.is_some()
 }
 
 /// Refuses the pages that change something, or that prepare a change, to a visitor who may only look.

@@ -17,9 +17,10 @@ use queuebox_engine::tail::Status;
 use super::{
     Console, Pairs,
     access::Visitor,
+    guard::still_has_access,
     page::{Page, Problem, Section},
 };
-use crate::{answer::Failure, tail};
+use crate::{Credentials, answer::Failure, credentials::revocation, tail};
 
 const FILTERS: [&str; 4] = ["status", "destination", "topic", "key"];
 
@@ -69,10 +70,12 @@ pub(super) async fn show(
 /// `GET /console/live/events`.
 pub(super) async fn events(
     State(console): State<Arc<Console>>,
+    Extension(credentials): Extension<Arc<Credentials>>,
     Query(pairs): Query<Pairs>,
 ) -> Result<Response, Failure> {
     let filter = tail::Filter::parse(filled(pairs))?;
     let lines = tail::lines(&console.parts.tail, &console.parts.readiness, filter, console.audience())?;
+    let lines = lines.take_until(revocation(move || still_has_access(console.clone(), credentials.clone())));
     // A line that is empty keeps the connection alive; as an event it would be a message.
     let events = lines.map(|line| match line.trim_end() {
         "" => Ok::<_, Infallible>(Bytes::from_static(b":\n\n")),

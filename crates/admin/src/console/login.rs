@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{
-    Form,
+    Extension, Form,
     extract::{Request, State},
     http::{HeaderMap, HeaderName, Method, StatusCode},
     response::{Html, IntoResponse, Redirect, Response},
@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use super::{
     Console,
-    access::{ConsoleAccess, is_same_origin, open_session, with_session},
+    access::{ConsoleAccess, Visitor, is_same_origin, open_session, with_session},
     page::{HOME, Problem, document},
 };
 
@@ -94,6 +94,18 @@ pub(super) async fn log_in(
 }
 
 /// `POST /console/logout`.
-pub(super) async fn log_out() -> Response {
-    with_session(Redirect::to(HOME).into_response(), None)
+pub(super) async fn log_out(State(console): State<Arc<Console>>, Extension(visitor): Extension<Visitor>) -> Response {
+    let ended = match visitor.session {
+        Some(session) => console.parts.log_outs.end(session).await,
+        None => Ok(()),
+    };
+    let response = match ended {
+        Ok(()) => Redirect::to(HOME).into_response(),
+        Err(fault) => Problem::unavailable(format!(
+            "This browser is logged out, but other workers would still accept a copy of its cookie: {fault}. To end all \
+             logins, change the token."
+        ))
+        .into_response(),
+    };
+    with_session(response, None)
 }

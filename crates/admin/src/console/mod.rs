@@ -37,6 +37,7 @@ mod guard;
 mod handlers;
 mod list;
 mod live;
+mod log_outs;
 mod login;
 mod lookup;
 mod message;
@@ -68,7 +69,7 @@ use queuebox_pages::{files, protect};
 
 pub use self::access::{ConsoleAccess, LoginSecrets};
 use self::page::{HOME, Problem};
-pub use self::rates::Rates;
+pub use self::{log_outs::LogOuts, rates::Rates};
 use crate::{ManagementParts, audience::Audience, database_check::DatabaseCheck};
 
 /// The form of the login is small.
@@ -111,7 +112,11 @@ fn query(pairs: &Pairs) -> String {
 }
 
 /// The routes of the console.
-pub(crate) fn router(parts: Arc<ManagementParts>, stored: Arc<dyn MessageHistory>, database: Arc<DatabaseCheck>) -> Router {
+pub(crate) fn router(
+    parts: Arc<ManagementParts>,
+    stored: Arc<dyn MessageHistory>,
+    database: Arc<DatabaseCheck>,
+) -> Router {
     let access = parts.console.clone();
     let console = Arc::new(Console { parts, stored, database, access });
     let changes = Router::new()

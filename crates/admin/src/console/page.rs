@@ -77,7 +77,7 @@ impl Page<'_> {
                         aria-label={ "Find a message by id, key, topic or a word of its payload" @if console.has_endpoints() { ", or an endpoint by tenant or id" } };
                 }
                 @if !visitor.may_change() { (badge(Tone::Quiet, "Read-only")) }
-                @if visitor.has_session {
+                @if visitor.session.is_some() {
                     form.logout method="post" action="/console/logout" { button.quiet type="submit" { "Log out" } }
                 }
             }
@@ -128,6 +128,10 @@ impl Problem {
         Self::new(StatusCode::FORBIDDEN, "Not allowed", detail.into())
     }
 
+    pub fn unavailable(detail: String) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "The database does not answer", detail)
+    }
+
     pub fn not_found(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, "Not found", detail.into())
     }
@@ -153,9 +157,7 @@ impl From<RequestError> for Problem {
     fn from(error: RequestError) -> Self {
         let detail = error.to_string();
         match error {
-            RequestError::Database { .. } => {
-                Self::new(StatusCode::SERVICE_UNAVAILABLE, "The database does not answer", detail)
-            }
+            RequestError::Database { .. } => Self::unavailable(detail),
             RequestError::Outdated(_) => Self::new(StatusCode::CONFLICT, "The messages have changed", detail),
             RequestError::Incomplete { .. } => Self::new(StatusCode::CONFLICT, "Nothing was exported", detail),
             RequestError::NotFound(_) => Self::not_found(detail),

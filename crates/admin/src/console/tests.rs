@@ -33,7 +33,7 @@ fn open() -> World {
 fn closed() -> World {
     let mut world = World::new();
     world.parts.console = ConsoleAccess::Login(Arc::new(|| vec![(SECRET.to_owned(), Role::Admin)]));
-    world.parts.admin_auth = Some(Arc::new(|headers, _| {
+    world.parts.admin_auth = Some(Arc::new(|crate::Credentials { headers, .. }| {
         let is_known = headers.get(header::AUTHORIZATION).is_some_and(|value| value == &format!("Bearer {SECRET}"));
         is_known.then_some(Role::Admin).ok_or_else(|| "wrong".to_owned())
     }));

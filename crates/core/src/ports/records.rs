@@ -39,6 +39,8 @@ pub enum Record<'a> {
     /// When the script of `queuebox takeover` ran on the table with this name, in microseconds. Only a table that came
     /// with its own `updated_at` has this record.
     Takeover { table: &'a str },
+    /// The console's sessions in this slot have ended if they would last until this second since 1970, or less.
+    LoggedOut { slot: u16 },
 }
 
 impl Record<'_> {
@@ -59,6 +61,7 @@ impl Record<'_> {
             Self::CheckedRollout { relay } => format!("(checked rollout) {relay}"),
             Self::Cleanup { table } => format!("(cleanup) {table}"),
             Self::Takeover { table } => format!("(takeover) {table}"),
+            Self::LoggedOut { slot } => format!("(logged out) {slot}"),
         };
         format!("position {inbox} {name}").chars().take(RECORD_MAX).collect()
     }
@@ -84,6 +87,7 @@ mod tests {
             (Record::CheckedRollout { relay: 7 }, "position inbox (checked rollout) 7"),
             (Record::Cleanup { table: "outbox" }, "position inbox (cleanup) outbox"),
             (Record::Takeover { table: "events" }, "position inbox (takeover) events"),
+            (Record::LoggedOut { slot: 7 }, "position inbox (logged out) 7"),
         ] {
             assert_eq!(record.scope("inbox"), scope);
         }

@@ -198,7 +198,7 @@ impl Group<'_> {
     /// Uses the current state of each valid object, and the last good state of the others.
     fn choose(&mut self, problems: &BTreeMap<Key, Vec<Problem>>) {
         let relay = (Kind::Relay, self.relay.name().to_owned());
-        // A deleted Destination stays as long as a route names it.
+        // A deleted Destination stays, paused, as long as a route names it.
         let is_usable = problems.get(&relay).is_none_or(|found| {
             found.iter().all(|problem| problem.reason == Reason::DestinationNotFound)
                 && named(self.relay.spec()).into_iter().all(|name| {
@@ -234,13 +234,23 @@ impl Group<'_> {
     fn take_back(&mut self, key: &Key) {
         match self.history.objects.get(key) {
             Some(object) => {
-                self.chosen.insert(key.clone(), object.clone());
+                self.chosen.insert(key.clone(), self.paused_if_deleted(key, object));
                 self.last_good.insert(key.clone());
             }
             None => {
                 self.chosen.remove(key);
             }
         }
+    }
+
+    /// Deleting a Destination cuts its receiver off. Its messages wait.
+    fn paused_if_deleted(&self, key: &Key, last_good: &Object) -> Object {
+        let mut object = last_good.clone();
+        let is_deleted = key.0 == Kind::Destination && !self.present.contains_key(key);
+        if let Some(spec) = object.spec.as_object_mut().filter(|_| is_deleted) {
+            spec.insert("paused".to_owned(), json!(true));
+        }
+        object
     }
 
     /// Checks the selected objects as a whole, and returns objects to their last good state until nothing is wrong.
@@ -323,17 +333,20 @@ impl Group<'_> {
 
     /// Uses the last good state of everything, if no mixture of old and new is valid.
     fn whole_last_good(&self) -> Option<Configuration> {
-        let objects: Vec<Object> = self.history.objects.values().cloned().collect();
+        let objects: Vec<Object> =
+            self.history.objects.iter().map(|(key, it)| self.paused_if_deleted(key, it)).collect();
+        let is_unchanged = objects.iter().zip(self.history.objects.values()).all(|(new, old)| new.spec == old.spec);
+        let text = if is_unchanged { self.history.text.clone() } else { render(objects.iter()) };
         let report = check(&Manifests { objects, ..Manifests::default() }, Target::Cluster);
         // New workers would refuse it.
         if !report.problems.is_empty() {
             return None;
         }
         let relay = report.relays.into_iter().find(|relay| relay.name == self.relay.name())?;
-        let hash = names::digest(&self.history.text, 10);
+        let hash = names::digest(&text, 10);
         Some(Configuration {
             number: self.history.number(&hash),
-            text: self.history.text.clone(),
+            text,
             hash,
             relay,
             references: report.references.into_iter().map(|used| used.reference).collect(),

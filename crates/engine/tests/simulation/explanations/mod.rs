@@ -71,6 +71,7 @@ impl Pod {
             missing: Arc::new(Vec::new),
             deleted: Arc::new(Vec::new),
             admin_auth: None,
+            log_outs: Default::default(),
             version: "sim",
             config: String::new(),
             webhooks: Default::default(),

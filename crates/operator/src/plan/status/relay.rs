@@ -113,7 +113,7 @@ fn warning(view: &RelayView<'_>, now: Timestamp) -> Option<Cause> {
     aside.map(|it| Cause::new(reason::WORKER_IMPAIRED, cause::readable(it))).or(unproven).or(exceeded)
 }
 
-/// Users who delete a Destination expect that it gets no more messages.
+/// Says what becomes of the messages of a deleted Destination.
 fn with_deleted(fault: Cause, view: &RelayView<'_>, outcome: &Outcome) -> Cause {
     let is_deleted = |key: &&Key| {
         let is_missed =
@@ -121,7 +121,8 @@ fn with_deleted(fault: Cause, view: &RelayView<'_>, outcome: &Outcome) -> Cause 
         key.0 == Kind::Destination && is_missed && !outcome.problems.contains_key(key)
     };
     let Some((_, name)) = view.configuration.and_then(|it| it.last_good.iter().find(is_deleted)) else { return fault };
-    let text = format!("deleted Destination {name} still receives messages until no route names it");
+    let text =
+        format!("messages wait for the deleted Destination {name}; create it again, or remove it from the routes");
     Cause::new(fault.reason, format!("{text}: {}", fault.message))
 }
 

@@ -329,11 +329,19 @@ fn a_deleted_secret_is_a_warning_and_a_missing_one_ends_receiving() {
 }
 
 #[test]
-fn a_deleted_destination_is_said_to_receive_messages() {
+fn a_deleted_destination_is_paused_until_it_is_created_again() {
     let (mut observed, mut memory) = delivering();
-    observed.destinations.clear();
-    step(&mut observed, &mut memory, at(2));
-    assert!(summary(&observed).starts_with("deleted Destination out still receives"), "{}", summary(&observed));
+    let is_paused = |plan: &Plan| {
+        let deployment = plan.desired.iter().find(|it| it.kind == Owned::Deployment).unwrap().value.to_string();
+        let is_mounted = |it: &&Value| deployment.contains(it["metadata"]["name"].as_str().unwrap());
+        let maps = plan.desired.iter().filter(|it| it.kind == Owned::ConfigMap).map(|it| &it.value);
+        maps.filter(is_mounted).any(|it| it["data"].to_string().contains("paused: true"))
+    };
+    let deleted = std::mem::take(&mut observed.destinations);
+    assert!(is_paused(&step(&mut observed, &mut memory, at(2))));
+    assert!(summary(&observed).starts_with("messages wait for the deleted Destination out"), "{}", summary(&observed));
+    observed.destinations = deleted;
+    assert!(!is_paused(&step(&mut observed, &mut memory, at(3))));
 }
 
 #[test]
@@ -380,8 +388,7 @@ fn objects_of_an_earlier_relay_that_stay_are_told() {
 
 #[test]
 fn a_source_that_rejects_every_webhook_has_a_warning_and_one_event() {
-    let spec =
-        json!({"relayRef": {"name": "shop"}, "topic": "paid", "idempotencyKeyPath": "$.id", "http": {"path": "/pay"}});
+    let spec = json!({"relayRef": {"name": "shop"}, "topic": "paid", "idempotencyKeyPath": "$.id", "http": {"path": "/pay", "auth": {"none": {}}}});
     let (mut observed, mut memory) = (namespace(relay(json!({}))), Memory::default());
     observed.sources.push(object("Source", "pay", spec));
     step(&mut observed, &mut memory, at(0));
