@@ -8,33 +8,45 @@ use crate::support::{Kind, OutboxRow, PATIENCE, World, number, on_every_database
 
 /// A trigger that refuses what `condition` says of the NEW row, and what takes it away again.
 pub(super) fn refusing(kind: Kind, name: &str, event: &str, condition: &str) -> (String, String) {
+    refusing_with(kind, "outbox", name, event, condition, &format!("refused by {name}"))
+}
+
+/// The same on any table, with `words` as its error.
+pub(super) fn refusing_with(
+    kind: Kind,
+    table: &str,
+    name: &str,
+    event: &str,
+    condition: &str,
+    words: &str,
+) -> (String, String) {
     match kind {
         Kind::Postgres => (
             format!(
                 "CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS \
-                 $$ BEGIN RAISE EXCEPTION 'refused by {name}'; END $$; \
-                 CREATE TRIGGER {name} BEFORE {event} ON outbox FOR EACH ROW WHEN ({condition}) EXECUTE FUNCTION {name}()"
+                 $$ BEGIN RAISE EXCEPTION '{words}'; END $$; \
+                 CREATE TRIGGER {name} BEFORE {event} ON {table} FOR EACH ROW WHEN ({condition}) EXECUTE FUNCTION {name}()"
             ),
-            format!("DROP TRIGGER {name} ON outbox"),
+            format!("DROP TRIGGER {name} ON {table}"),
         ),
         Kind::Mysql => (
             format!(
-                "CREATE TRIGGER {name} BEFORE {event} ON outbox FOR EACH ROW IF {condition} THEN \
-                 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'refused by {name}'; END IF"
+                "CREATE TRIGGER {name} BEFORE {event} ON {table} FOR EACH ROW IF {condition} THEN \
+                 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{words}'; END IF"
             ),
             format!("DROP TRIGGER {name}"),
         ),
         Kind::SqlServer => (
             format!(
-                "CREATE TRIGGER {name} ON outbox AFTER {event} AS BEGIN SET NOCOUNT ON; \
-                 IF EXISTS (SELECT 1 FROM inserted new WHERE {condition}) THROW 50001, 'refused by {name}', 1; END"
+                "CREATE TRIGGER {name} ON {table} AFTER {event} AS BEGIN SET NOCOUNT ON; \
+                 IF EXISTS (SELECT 1 FROM inserted new WHERE {condition}) THROW 50001, '{words}', 1; END"
             ),
             format!("DROP TRIGGER {name}"),
         ),
         Kind::Sqlite => (
             format!(
-                "CREATE TRIGGER {name} BEFORE {event} ON outbox WHEN {condition} \
-                 BEGIN SELECT RAISE(ABORT, 'refused by {name}'); END"
+                "CREATE TRIGGER {name} BEFORE {event} ON {table} WHEN {condition} \
+                 BEGIN SELECT RAISE(ABORT, '{words}'); END"
             ),
             format!("DROP TRIGGER {name}"),
         ),
@@ -59,7 +71,7 @@ async fn refused_outcome_holds_nobody(kind: Kind) {
     worker.process.wait_output(&format!("message_id={sent}"), PATIENCE).await;
     assert_eq!(worker.get("/readyz").await.status, 200, "{:?}", worker.get("/readyz").await);
     queuebox_testkit::eventually("the status names the refusal", PATIENCE, || async {
-        let status = worker.get("/status").await.body;
+        let status = worker.get("/admin/status").await.body;
         (status.contains("Database refusing to update outbox messages") && status.contains("refuse_outcome"))
             .then_some(())
     })
