@@ -683,7 +683,9 @@ spec:
                     required:
                     - tokenFrom
                   showPayloads:
-                    description: Shows payloads of messages. Default true.
+                    description: >-
+                      Shows payloads of messages, and the text of errors, which may quote them.
+                      Default true.
                     type: boolean
                 type: object
               autoscaling:
@@ -991,6 +993,16 @@ spec:
                         awsIam or oauth2
                       rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
+                      allowedAnonymousRoles:
+                        description: |-
+                          Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
+                          A worker refuses to start if another of them can. This grants no right.
+                        items:
+                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          type: string
+                          maxLength: 2048
+                        maxItems: 5
+                        type: array
                       awsIam:
                         description: >-
                           Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
@@ -1418,6 +1430,16 @@ spec:
                         awsIam or oauth2
                       rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
+                      allowedAnonymousRoles:
+                        description: |-
+                          Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
+                          A worker refuses to start if another of them can. This grants no right.
+                        items:
+                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          type: string
+                          maxLength: 2048
+                        maxItems: 5
+                        type: array
                       awsIam:
                         description: >-
                           Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
@@ -1843,6 +1865,16 @@ spec:
                         awsIam or oauth2
                       rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
+                      allowedAnonymousRoles:
+                        description: |-
+                          Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
+                          A worker refuses to start if another of them can. This grants no right.
+                        items:
+                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          type: string
+                          maxLength: 2048
+                        maxItems: 5
+                        type: array
                       awsIam:
                         description: >-
                           Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
@@ -2289,7 +2321,9 @@ spec:
                     type: string
                     pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
                   managementAddress:
-                    description: "IP address of health, metrics, status and admin API. Default: address."
+                    description: |-
+                      IP address of health, metrics, status and admin API. Default 127.0.0.1, or address in a cluster and in the
+                      container image.
                     maxLength: 45
                     minLength: 2
                     type: string
@@ -4632,7 +4666,9 @@ spec:
                 maxItems: 16
                 type: array
               headerPrecedence:
-                description: "Whose header is sent if the message has one of the same name: Message or Destination. Default Message."
+                description: |-
+                  Whose header is sent if the message has one of the same name: Message or Destination. Default Message for
+                  the messages of your application, and Destination for those that a Source has received.
                 enum:
                 - Message
                 - Destination
@@ -5620,6 +5656,9 @@ spec:
                         passwordFrom for other mechanisms
                       rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      allowPlaintext:
+                        description: Lets PLAIN or OAUTHBEARER send the password or token without tls. Default false.
+                        type: boolean
                       awsIam:
                         description: >-
                           Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,
@@ -7145,13 +7184,13 @@ spec:
                     type: string
                   auth:
                     description: >-
-                      Authentication of requests. Without it, everyone who reaches the port can send
-                      messages.
+                      Authentication of requests. Required, unless the Relay listens only on a
+                      loopback address.
                     x-kubernetes-validations:
                     - message: >-
                         set exactly one of bearer, apiKey, hmac, standardWebhooks, stripe, github,
-                        shopify, slack, svix, paddle, twilio, meta, sendgrid, basic, queryToken
-                      rule: "[has(self.bearer), has(self.apiKey), has(self.hmac), has(self.standardWebhooks), has(self.stripe), has(self.github), has(self.shopify), has(self.slack), has(self.svix), has(self.paddle), has(self.twilio), has(self.meta), has(self.sendgrid), has(self.basic), has(self.queryToken)].filter(x, x).size() == 1"
+                        shopify, slack, svix, paddle, twilio, meta, sendgrid, basic, queryToken, none
+                      rule: "[has(self.bearer), has(self.apiKey), has(self.hmac), has(self.standardWebhooks), has(self.stripe), has(self.github), has(self.shopify), has(self.slack), has(self.svix), has(self.paddle), has(self.twilio), has(self.meta), has(self.sendgrid), has(self.basic), has(self.queryToken), has(self.none)].filter(x, x).size() == 1"
                     properties:
                       apiKey:
                         description: A secret key in a header.
@@ -7695,6 +7734,9 @@ spec:
                         required:
                         - secretFrom
                         - verifyTokenFrom
+                      none:
+                        description: "No authentication: everyone who reaches the port can send messages. Write none: {}."
+                        type: object
                       paddle:
                         description: Signatures of Paddle Billing, in the header `Paddle-Signature`.
                         type: object
@@ -8684,6 +8726,9 @@ spec:
                         passwordFrom for other mechanisms
                       rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      allowPlaintext:
+                        description: Lets PLAIN or OAUTHBEARER send the password or token without tls. Default false.
+                        type: boolean
                       awsIam:
                         description: >-
                           Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,

@@ -216,7 +216,9 @@ spec:
                 maxItems: 16
                 type: array
               headerPrecedence:
-                description: "Whose header is sent if the message has one of the same name: Message or Destination. Default Message."
+                description: |-
+                  Whose header is sent if the message has one of the same name: Message or Destination. Default Message for
+                  the messages of your application, and Destination for those that a Source has received.
                 enum:
                 - Message
                 - Destination
@@ -1204,6 +1206,9 @@ spec:
                         passwordFrom for other mechanisms
                       rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      allowPlaintext:
+                        description: Lets PLAIN or OAUTHBEARER send the password or token without tls. Default false.
+                        type: boolean
                       awsIam:
                         description: >-
                           Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,

@@ -687,7 +687,9 @@ spec:
                     required:
                     - tokenFrom
                   showPayloads:
-                    description: Shows payloads of messages. Default true.
+                    description: >-
+                      Shows payloads of messages, and the text of errors, which may quote them.
+                      Default true.
                     type: boolean
                 type: object
               autoscaling:
@@ -995,6 +997,16 @@ spec:
                         awsIam or oauth2
                       rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
+                      allowedAnonymousRoles:
+                        description: |-
+                          Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
+                          A worker refuses to start if another of them can. This grants no right.
+                        items:
+                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          type: string
+                          maxLength: 2048
+                        maxItems: 5
+                        type: array
                       awsIam:
                         description: >-
                           Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
@@ -1422,6 +1434,16 @@ spec:
                         awsIam or oauth2
                       rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
+                      allowedAnonymousRoles:
+                        description: |-
+                          Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
+                          A worker refuses to start if another of them can. This grants no right.
+                        items:
+                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          type: string
+                          maxLength: 2048
+                        maxItems: 5
+                        type: array
                       awsIam:
                         description: >-
                           Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
@@ -1847,6 +1869,16 @@ spec:
                         awsIam or oauth2
                       rule: "!has(self.googleIam) || !self.googleIam || !(has(self.passwordFrom) || has(self.secretRef) || has(self.urlFrom) || has(self.awsIam) || has(self.oauth2))"
                     properties:
+                      allowedAnonymousRoles:
+                        description: |-
+                          Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
+                          A worker refuses to start if another of them can. This grants no right.
+                        items:
+                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          type: string
+                          maxLength: 2048
+                        maxItems: 5
+                        type: array
                       awsIam:
                         description: >-
                           Logs in to Amazon RDS or Aurora with the AWS identity of the worker, instead of
@@ -2293,7 +2325,9 @@ spec:
                     type: string
                     pattern: ^([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))+$
                   managementAddress:
-                    description: "IP address of health, metrics, status and admin API. Default: address."
+                    description: |-
+                      IP address of health, metrics, status and admin API. Default 127.0.0.1, or address in a cluster and in the
+                      container image.
                     maxLength: 45
                     minLength: 2
                     type: string

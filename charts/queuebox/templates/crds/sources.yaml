@@ -182,13 +182,13 @@ spec:
                     type: string
                   auth:
                     description: >-
-                      Authentication of requests. Without it, everyone who reaches the port can send
-                      messages.
+                      Authentication of requests. Required, unless the Relay listens only on a
+                      loopback address.
                     x-kubernetes-validations:
                     - message: >-
                         set exactly one of bearer, apiKey, hmac, standardWebhooks, stripe, github,
-                        shopify, slack, svix, paddle, twilio, meta, sendgrid, basic, queryToken
-                      rule: "[has(self.bearer), has(self.apiKey), has(self.hmac), has(self.standardWebhooks), has(self.stripe), has(self.github), has(self.shopify), has(self.slack), has(self.svix), has(self.paddle), has(self.twilio), has(self.meta), has(self.sendgrid), has(self.basic), has(self.queryToken)].filter(x, x).size() == 1"
+                        shopify, slack, svix, paddle, twilio, meta, sendgrid, basic, queryToken, none
+                      rule: "[has(self.bearer), has(self.apiKey), has(self.hmac), has(self.standardWebhooks), has(self.stripe), has(self.github), has(self.shopify), has(self.slack), has(self.svix), has(self.paddle), has(self.twilio), has(self.meta), has(self.sendgrid), has(self.basic), has(self.queryToken), has(self.none)].filter(x, x).size() == 1"
                     properties:
                       apiKey:
                         description: A secret key in a header.
@@ -732,6 +732,9 @@ spec:
                         required:
                         - secretFrom
                         - verifyTokenFrom
+                      none:
+                        description: "No authentication: everyone who reaches the port can send messages. Write none: {}."
+                        type: object
                       paddle:
                         description: Signatures of Paddle Billing, in the header `Paddle-Signature`.
                         type: object
@@ -1721,6 +1724,9 @@ spec:
                         passwordFrom for other mechanisms
                       rule: "self.mechanism == 'OAUTHBEARER' ? ((has(self.awsIam) ? !has(self.tokenFrom) && !has(self.oauth2) : has(self.tokenFrom) != has(self.oauth2)) && !has(self.username) && !has(self.passwordFrom)) : (has(self.username) && has(self.passwordFrom) && !has(self.tokenFrom) && !has(self.oauth2) && !has(self.awsIam))"
                     properties:
+                      allowPlaintext:
+                        description: Lets PLAIN or OAUTHBEARER send the password or token without tls. Default false.
+                        type: boolean
                       awsIam:
                         description: >-
                           Logs in to Amazon MSK with the AWS identity of the worker, for OAUTHBEARER,
