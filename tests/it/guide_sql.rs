@@ -297,7 +297,9 @@ async fn keys_keep_the_form_of_the_json_converter_as_documented_on_kafka() {
 async fn endpoints_are_set_up_as_documented_on_postgres() {
     let shop = Managed::with_own_schema().await;
     let page = shop.page("customer-webhooks.md");
-    let shop = shop.change(|world| world.destination("customers", first_spec(&page)).routes(&[("**", &["customers"])]));
+    let trial = json!({ "http": { "endpointsFrom": { "allowHttp": true, "allowPrivateAddresses": true } } });
+    let shop = shop.change(|world| world.destination("customers", first_spec(&page)).destination("customers", trial));
+    let shop = shop.change(|world| world.routes(&[("**", &["customers"])]));
     let [test_event, delivery_log, view] = sql(&page);
     let test_event = test_event.replace("outbox", "queuebox.outbox");
     let row = |path| format!("'42', 'acme', '{}', 'whsec_{}'", shop.world.receiver.url_for(path), "a2V5".repeat(8));

@@ -3,65 +3,65 @@
 # `old` is the spec before an update. A Relay `shop` (PostgreSQL) and a Destination `out` (http) are beside each object.
 
 # ---- Source ----------------------------------------------------------------------------------------------------------
-- {name: webhook, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
+- {name: webhook, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}}
 - {name: webhook with every attribute, kind: Source, decides: accept, spec: {relayRef: {name: shop}, paused: true, consumption: push, topic: "{{ eventType }}", idempotencyKeyPath: [$.id, $.key], eventTypeExpression: type, aggregateIdPath: $.a, initialDelay: 5s, scheduledAtHeader: x-at, filter: {require: [{header: a, exists: true}], exclude: [{header: b, in: [x, z]}]}, transform: {expression: $, onError: Skip}, http: {path: /a, keepRefused: true, rateLimit: {requestsPerMinute: 60}, auth: {hmac: {secretFrom: {secretKeyRef: {name: s, key: k}}, signaturePrefix: "", timestampHeader: x-t, timestampTolerance: 1m}}}}}
 - {name: rabbitmq source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, rabbitmq: {url: "amqp://mq/", username: u, passwordFrom: {secretKeyRef: {name: s, key: k}}, queueName: q}}}
 - {name: kafka source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, kafka: {bootstrapServers: "k:9092", groupId: g, topics: [t]}}}
-- {name: nats source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, nats: {servers: "n:4222", stream: s, durable: d, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}
-- {name: null counts as absent, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: null, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a, auth: null}, nats: null}}
+- {name: nats source, kind: Source, decides: accept, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, nats: {servers: "tls://n:4222", stream: s, durable: d, tokenFrom: {secretKeyRef: {name: s, key: k}}}}}
+- {name: null counts as absent, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: null, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}, rateLimit: null}, nats: null}}
 - {name: null in a reference counts as absent, kind: Source, decides: accept, spec: {relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {secretKeyRef: {name: s, key: k}, env: null}}}}}}
-- {name: no relayRef, kind: Source, decides: schema, spec: {http: {path: /a}}}
-- {name: relayRef without a name, kind: Source, decides: schema, spec: {relayRef: {}, http: {path: /a}}}
-- {name: empty name, kind: Source, decides: schema, spec: {relayRef: {name: ""}, http: {path: /a}}}
-- {name: relayRef as text, kind: Source, decides: schema, spec: {relayRef: shop, http: {path: /a}}}
+- {name: no relayRef, kind: Source, decides: schema, spec: {http: {path: /a, auth: {none: {}}}}}
+- {name: relayRef without a name, kind: Source, decides: schema, spec: {relayRef: {}, http: {path: /a, auth: {none: {}}}}}
+- {name: empty name, kind: Source, decides: schema, spec: {relayRef: {name: ""}, http: {path: /a, auth: {none: {}}}}}
+- {name: relayRef as text, kind: Source, decides: schema, spec: {relayRef: shop, http: {path: /a, auth: {none: {}}}}}
 - {name: path without a slash, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: a}}}
-- {name: enumeration in another case, kind: Source, decides: schema, spec: {relayRef: {name: shop}, consumption: Pull, idempotencyKeyPath: $.id, http: {path: /a}}}
-- {name: duration without a unit, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: "5", http: {path: /a}}}
-- {name: duration as a number, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 5, http: {path: /a}}}
-- {name: fractional duration, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 1.5s, http: {path: /a}}}
+- {name: enumeration in another case, kind: Source, decides: schema, spec: {relayRef: {name: shop}, consumption: Pull, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}}
+- {name: duration without a unit, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: "5", http: {path: /a, auth: {none: {}}}}}
+- {name: duration as a number, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 5, http: {path: /a, auth: {none: {}}}}}
+- {name: fractional duration, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 1.5s, http: {path: /a, auth: {none: {}}}}}
 - {name: prefetch beyond the protocol, kind: Source, decides: schema, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, rabbitmq: {url: "amqp://mq/", queueName: q, prefetchCount: 70000}}}
-- {name: rate of zero, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, rateLimit: {requestsPerMinute: 0}}}}
+- {name: rate of zero, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}, rateLimit: {requestsPerMinute: 0}}}}
 - {name: no topics, kind: Source, decides: schema, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, kafka: {bootstrapServers: "k:9092", groupId: g, topics: []}}}
-- {name: "exists: false", kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, filter: {require: [{header: a, exists: false}]}, http: {path: /a}}}
+- {name: "exists: false", kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, filter: {require: [{header: a, exists: false}]}, http: {path: /a, auth: {none: {}}}}}
 - {name: no kind, kind: Source, decides: cel, spec: {relayRef: {name: shop}}}
-- {name: two kinds, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}, nats: {servers: "n:4222", stream: s, durable: d}}}
-- {name: pull with a topic, kind: Source, decides: cel, spec: {relayRef: {name: shop}, consumption: pull, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
-- {name: publish time without a delay, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, scheduledAtHeader: x-at, http: {path: /a}}}
+- {name: two kinds, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}, nats: {servers: "n:4222", stream: s, durable: d}}}
+- {name: pull with a topic, kind: Source, decides: cel, spec: {relayRef: {name: shop}, consumption: pull, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}}
+- {name: publish time without a delay, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, scheduledAtHeader: x-at, http: {path: /a, auth: {none: {}}}}}
 - {name: sender with its own key, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, http: {path: /a, successStatus: 200, auth: {meta: {secretFrom: {secretKeyRef: {name: s, key: k}}, verifyTokenFrom: {secretKeyRef: {name: s, key: k}}}}}}}
 - {name: two senders, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, http: {path: /a, auth: {github: {secretFrom: {secretKeyRef: {name: s, key: k}}}, sendgrid: {publicKeyFrom: {secretKeyRef: {name: s, key: k}}}}}}}
 - {name: token with a handshake, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, splitPath: $.value, storeQuery: true, auth: {queryToken: {tokenFrom: {secretKeyRef: {name: s, key: k}}}}, handshakes: [{when: {query.a: "*"}, responseJson: {a: "{{ query.a }}"}}]}}}
-- {name: handshake with two responses, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, handshakes: [{method: GET, responseText: a, responseJson: {a: b}}]}}}
-- {name: split path without split, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, splitPath: $.value, split: false}}}
-- {name: split path with a wildcard, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, splitPath: "$.value[*]"}}}
+- {name: handshake with two responses, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}, handshakes: [{method: GET, responseText: a, responseJson: {a: b}}]}}}
+- {name: split path without split, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}, splitPath: $.value, split: false}}}
+- {name: split path with a wildcard, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}, splitPath: "$.value[*]"}}}
 - {name: twilio without url, kind: Source, decides: schema, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {twilio: {secretFrom: {secretKeyRef: {name: s, key: k}}}}}}}
 - {name: two signed texts, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {hmac: {secretFrom: {secretKeyRef: {name: s, key: k}}, signedText: "{{ body }}", signaturePayloadFormat: Body}}}}}
 - {name: two auth blocks, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {secretKeyRef: {name: s, key: k}}}, github: {secretFrom: {secretKeyRef: {name: s, key: k}}}}}}}
 - {name: empty auth, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {}}}}
 - {name: reference to two places, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {env: A, file: /a}}}}}}
 - {name: reference to nothing, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {}}}}}}
-- {name: two tests in a rule, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, filter: {require: [{header: a, equals: x, in: [z]}]}, http: {path: /a}}}
+- {name: two tests in a rule, kind: Source, decides: cel, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, filter: {require: [{header: a, equals: x, in: [z]}]}, http: {path: /a, auth: {none: {}}}}}
 - {name: rabbitmq without a url, kind: Source, decides: cel, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, rabbitmq: {queueName: q}}}
 - {name: certificate without a key, kind: Source, decides: cel, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, nats: {servers: "n:4222", stream: s, durable: d, tls: {certFrom: {secretKeyRef: {name: s, key: k}}}}}}
-- {name: relayRef changes, kind: Source, decides: accept, old: {relayRef: {name: other}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
-- {name: kind of a source changes, kind: Source, decides: cel, old: {relayRef: {name: shop}, nats: {servers: "n:4222", stream: s, durable: d}}, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
-- {name: other fields change, kind: Source, decides: accept, old: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}, spec: {relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.key, http: {path: /b}}}
-- {name: split with chosen headers, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, storedHeaders: [x-a, "x-b-*"], http: {path: /a, split: true}}}
-- {name: CloudEvents bring key and event type, kind: Source, decides: accept, spec: {relayRef: {name: shop}, storedHeaders: [], http: {path: /a, cloudEvents: true}}}
-- {name: split with the key in a header, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, http: {path: /a, split: true, idempotencyKeyHeader: x-id}}}
-- {name: CloudEvents with another key, kind: Source, decides: check, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, http: {path: /a, cloudEvents: true}}}
-- {name: CloudEvents with split, kind: Source, decides: check, spec: {relayRef: {name: shop}, http: {path: /a, cloudEvents: true, split: true}}}
-- {name: star inside a stored header, kind: Source, decides: check, spec: {relayRef: {name: shop}, storedHeaders: ["x-*-id"], http: {path: /a, cloudEvents: true}}}
-- {name: secret header to store, kind: Source, decides: check, spec: {relayRef: {name: shop}, storedHeaders: [cookie], http: {path: /a, cloudEvents: true}}}
-- {name: unknown Relay, kind: Source, decides: check, spec: {relayRef: {name: nobody}, topic: t, idempotencyKeyPath: $.id, http: {path: /a}}}
-- {name: no origin of the key, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, http: {path: /a}}}
-- {name: no origin of the event type, kind: Source, decides: check, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, http: {path: /a}}}
-- {name: path that may name several values, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $..id, http: {path: /a}}}
-- {name: path of another type, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: 5, http: {path: /a}}}
-- {name: unknown field, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, idempotencyKeyPaht: $.id, http: {path: /a}}}
-- {name: expression that does not compile, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyExpression: "(1 +", http: {path: /a}}}
-- {name: secret header as an origin, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, http: {path: /a, idempotencyKeyHeader: Authorization}}}
+- {name: relayRef changes, kind: Source, decides: accept, old: {relayRef: {name: other}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}}
+- {name: kind of a source changes, kind: Source, decides: cel, old: {relayRef: {name: shop}, nats: {servers: "n:4222", stream: s, durable: d}}, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}}
+- {name: other fields change, kind: Source, decides: accept, old: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}, spec: {relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.key, http: {path: /b, auth: {none: {}}}}}
+- {name: split with chosen headers, kind: Source, decides: accept, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, storedHeaders: [x-a, "x-b-*"], http: {path: /a, auth: {none: {}}, split: true}}}
+- {name: CloudEvents bring key and event type, kind: Source, decides: accept, spec: {relayRef: {name: shop}, storedHeaders: [], http: {path: /a, auth: {none: {}}, cloudEvents: true}}}
+- {name: split with the key in a header, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, http: {path: /a, auth: {none: {}}, split: true, idempotencyKeyHeader: x-id}}}
+- {name: CloudEvents with another key, kind: Source, decides: check, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}, cloudEvents: true}}}
+- {name: CloudEvents with split, kind: Source, decides: check, spec: {relayRef: {name: shop}, http: {path: /a, auth: {none: {}}, cloudEvents: true, split: true}}}
+- {name: star inside a stored header, kind: Source, decides: check, spec: {relayRef: {name: shop}, storedHeaders: ["x-*-id"], http: {path: /a, auth: {none: {}}, cloudEvents: true}}}
+- {name: secret header to store, kind: Source, decides: check, spec: {relayRef: {name: shop}, storedHeaders: [cookie], http: {path: /a, auth: {none: {}}, cloudEvents: true}}}
+- {name: unknown Relay, kind: Source, decides: check, spec: {relayRef: {name: nobody}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}}
+- {name: no origin of the key, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, http: {path: /a, auth: {none: {}}}}}
+- {name: no origin of the event type, kind: Source, decides: check, spec: {relayRef: {name: shop}, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}}
+- {name: path that may name several values, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $..id, http: {path: /a, auth: {none: {}}}}}
+- {name: path of another type, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: 5, http: {path: /a, auth: {none: {}}}}}
+- {name: unknown field, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, idempotencyKeyPaht: $.id, http: {path: /a, auth: {none: {}}}}}
+- {name: expression that does not compile, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyExpression: "(1 +", http: {path: /a, auth: {none: {}}}}}
+- {name: secret header as an origin, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, http: {path: /a, auth: {none: {}}, idempotencyKeyHeader: Authorization}}}
 - {name: reference to a file in a cluster, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, http: {path: /a, auth: {bearer: {tokenFrom: {file: /a}}}}}}
-- {name: delay of zero with a publish time, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 0s, scheduledAtHeader: x-at, http: {path: /a}}}
+- {name: delay of zero with a publish time, kind: Source, decides: check, spec: {relayRef: {name: shop}, topic: t, idempotencyKeyPath: $.id, initialDelay: 0s, scheduledAtHeader: x-at, http: {path: /a, auth: {none: {}}}}}
 
 # ---- Destination -----------------------------------------------------------------------------------------------------
 - {name: endpoint, kind: Destination, decides: accept, spec: {http: {url: "https://wh.example/"}}}

@@ -247,7 +247,7 @@ mod tests {
             (("x", "y"), r#"1,"id":"other""#, "must be JSON"),
         ] {
             let fault = event(CloudEventsMode::Structured, Binding::Kafka, &[header], payload).unwrap_err();
-            assert!(fault.class == Class::Refused && fault.detail.contains(reason), "{fault}");
+            assert!(fault.class == Class::Refused && fault.whole().contains(reason), "{fault}");
         }
     }
 }

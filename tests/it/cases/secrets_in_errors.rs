@@ -34,7 +34,7 @@ fn destinations(world: World) -> (World, Vec<&'static str>) {
         (
             "kafka",
             json!({ "kafka": { "bootstrapServers": format!("127.0.0.1:{nobody}"), "topic": "t",
-                "sasl": { "mechanism": "PLAIN", "username": "u", "passwordFrom": secret() } } }),
+                "sasl": { "mechanism": "PLAIN", "username": "u", "passwordFrom": secret(), "allowPlaintext": true } } }),
         ),
     ];
     let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();

@@ -271,7 +271,7 @@ async fn rabbitmq_keeps_a_message_until_it_is_stored() {
     world.db.execute(REFUSE).await;
     line.publish(&Message::numbered(0..10)).await;
     let why = worker.wait_component(component, "down").await;
-    assert!(why.contains("not stored") && why.contains("disk full"), "{why}");
+    assert!(why.contains("not stored") && why.contains("53100"), "{why}");
     assert_eq!(line.outstanding().await, 10);
     world.db.execute(ALLOW).await;
     world.db.wait_states("inbox", &[("pending", 10)]).await;

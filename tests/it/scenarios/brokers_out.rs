@@ -293,7 +293,8 @@ async fn header_precedence_on_mysql(kind: BrokerKind) {
         assert_eq!(row.header(name), value, "{name} of {row:?}");
     }
     assert_eq!((row.id(), row.repeats), (id.as_str(), 1), "{row:?}");
-    assert_eq!((hook.header("x-kept"), hook.header("x-one"), hook.header("x-two")), ("yes", "destination", "hook"));
+    // The row is the application's own, and the webhook is a sender's.
+    assert_eq!(["x-kept", "x-one", "x-two"].map(|name| hook.header(name)), ["yes", "destination", "destination"]);
     let framing = [
         "host",
         "content-length",

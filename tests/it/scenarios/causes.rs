@@ -117,7 +117,8 @@ async fn refused_inserts_of_received_messages_are_named(kind: Kind) {
     let (refuse, allow) = refusing(kind, "refuse_all", "INSERT", "NEW.id IS NOT NULL");
     world.db.execute(&refuse.replace("ON outbox", "ON inbox")).await;
     assert_eq!(worker.post("work", r#"{"id":1}"#).await.status, 500);
-    both_say(&world, &worker, &["Received messages not stored for ", "refused by refuse_all"]).await;
+    both_say(&world, &worker, &["Received messages not stored for ", "a trigger has raised an error"]).await;
+    assert!(worker.get("/admin/status").await.body.contains("refused by refuse_all"));
     worker.process.wait_output("messages wait: Received messages not stored", PATIENCE).await;
     world.db.execute(&allow.replace("ON outbox", "ON inbox")).await;
     // The worker has kept the webhook, so its sender need not repeat it.

@@ -180,7 +180,10 @@ async fn a_new_worker_whose_token_is_refused_gives_its_lanes_back_on_postgres() 
     let rollout = async {
         world.receiver.wait_for(5, PATIENCE).await;
         let new = pod(&world, Some(&old), &[]);
-        assert_eq!(cause(&new, "RolloutBlocked").await, "Destination receiver: every attempt failed: HTTP 401");
+        assert_eq!(
+            cause(&new, "RolloutBlocked").await,
+            "Destination receiver: every attempt failed: HTTP 401 Unauthorized"
+        );
         let has_all = || async { (old.get("/status").await.json()["lanes"]["outbox"] == 64).then_some(()) };
         testkit::eventually("the old worker has all lanes", PATIENCE, has_all).await;
         std::fs::write(secret(&world, "next"), "right").unwrap();

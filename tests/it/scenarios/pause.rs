@@ -43,7 +43,9 @@ async fn paused_destination_waits_at_all_workers(kind: Kind) {
     assert_eq!(number(&world.db.rows(tried).await[0], "n"), 0);
     let status = worker.get("/status").await.json();
     let cause = status["causes"][0]["message"].as_str().unwrap();
-    assert!(cause.starts_with("Destination receiver paused for ") && cause.contains("ada"), "{cause}");
+    assert!(cause.starts_with("Destination receiver paused for ") && !cause.contains("ada"), "{cause}");
+    let with_login = worker.get("/admin/status").await.body;
+    assert!(with_login.contains("ada"), "{with_login}");
     let metrics = worker.get("/metrics").await.body;
     assert!(metrics.contains("queuebox_destination_paused{destination=\"receiver\"} 1"), "{metrics}");
 

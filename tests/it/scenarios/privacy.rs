@@ -30,7 +30,7 @@ async fn the_text_of_a_receiver_needs_a_login_on_sqlite() {
     while !line.trim_ascii_start().contains(&b'\n') {
         line.extend(tokio::time::timeout(PATIENCE, tail.chunk()).await.unwrap().unwrap().unwrap());
     }
-    assert_eq!(serde_json::from_slice::<Value>(&line).unwrap()["error"], "attempts: HTTP 500");
+    assert_eq!(serde_json::from_slice::<Value>(&line).unwrap()["error"], "attempts: HTTP 500 Internal Server Error");
     let span = async || collector.requests().first().map(|it| String::from_utf8_lossy(&it.body).into_owned());
     for open in [
         said(&world, &worker, "explain", &["blocked by its breaker"]).await,

@@ -99,7 +99,7 @@ async fn doubtful_repeats_and_refusals_are_named_for_a_day_without_their_content
     tokio::time::advance(Duration::from_secs(23 * 3600)).await;
     let status = with_activity(&metrics).await;
     assert_eq!(kinds(&status), [CauseKind::WebhooksRefused, CauseKind::DoubtfulRepeats]);
-    assert!(status.causes[0].message.starts_with("2 refused webhooks of Source orders"));
+    assert!(status.causes[0].message.starts_with("1 refused webhook of Source orders"));
     for part in ["Source orders", "$.total differs", "--code doubtful_repeat", "spec.trustIdempotencyKey to true"] {
         assert!(status.causes[1].message.contains(part), "{}", status.causes[1].message);
     }

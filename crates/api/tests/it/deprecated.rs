@@ -183,7 +183,7 @@ fn old_and_new_form_together_are_refused() {
             "spec.inbox.relay: must not be set together with forwarding, which replaces it; remove relay"
         ]
     );
-    let sasl = json!({"mechanism": "PLAIN", "username": "u", "passwordFrom": secret()});
+    let sasl = json!({"mechanism": "PLAIN", "username": "u", "passwordFrom": secret(), "allowPlaintext": true});
     for (old, value) in [("securityProtocol", "SSL"), ("saslUsername", "u")] {
         for (kind, spec) in kafka(&json!({"sasl": sasl, old: value})) {
             let message =

@@ -60,7 +60,7 @@ async fn only_an_invalid_message_uses_an_attempt() {
         server.answer_next([response]);
         let fault = destination.publish(delivery(0)).await.unwrap_err();
         assert_eq!((fault.class, fault.is_outage), (class, class == Class::Ambiguous), "{fault}");
-        assert!(fault.detail.contains(text), "{fault}");
+        assert!(fault.whole().contains(text), "{fault}");
     }
 }
 
@@ -80,7 +80,7 @@ async fn a_message_beyond_a_limit_is_refused_with_that_limit() {
     ] {
         destination.publish(within).await.unwrap();
         let fault = destination.publish(beyond).await.unwrap_err();
-        assert!(fault.class == Class::Refused && fault.detail.contains(text), "{fault}");
+        assert!(fault.class == Class::Refused && fault.whole().contains(text), "{fault}");
     }
 }
 

@@ -72,7 +72,7 @@ async fn only_https_and_public_addresses_are_connected_to() {
         let row = endpoint(&format!("{origin}:{}/canary", receiver.address.port()));
         let fault = destination.publish_to(&row, delivery()).await.unwrap_err();
         assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, code), "{origin}: {fault}");
-        assert!(!fault.detail.contains("canary") && !fault.detail.contains("127."), "{fault}");
+        assert!(!fault.whole().contains("canary") && !fault.whole().contains("127."), "{fault}");
     }
     assert_eq!(receiver.connections(), 0);
 }
@@ -89,7 +89,7 @@ async fn errors_show_neither_path_nor_secret() {
         (SECRET, Some("canary!"), "previous_secret"),
     ] {
         let row = Endpoint { secret: secret.to_owned(), previous_secret: previous.map(str::to_owned), ..row.clone() };
-        let detail = destination.publish_to(&row, delivery()).await.unwrap_err().detail;
+        let detail = destination.publish_to(&row, delivery()).await.unwrap_err().whole().to_owned();
         assert!(
             detail.contains(expected) && !["canary", "sparrow", "c2ln"].iter().any(|it| detail.contains(it)),
             "{detail}"
@@ -130,7 +130,7 @@ async fn a_refused_login_at_the_proxy_is_ours_and_customers_never_see_its_addres
         let url = format!("http://{}", proxy.address).parse().unwrap();
         let destination = customers(false, |config| config.proxy = Some(Proxy { url, login: None }));
         let fault = destination.publish_to(&endpoint("https://public.test/"), delivery()).await.unwrap_err();
-        assert_eq!((fault.class, fault.detail.contains("127.")), (class, status == 407), "{fault}");
+        assert_eq!((fault.class, fault.whole().contains("127.")), (class, status == 407), "{fault}");
     }
 }
 
@@ -153,7 +153,7 @@ async fn own_headers_and_logins_stay_with_their_endpoint_and_out_of_errors() {
         "X-Team",
     ];
     let row = with(&format!(r#"{{"X-Own": "Word canary-1", "{}": "77"}}"#, ours.join(r#"": "77", ""#)));
-    let detail = destination.publish_to(&row, delivery()).await.unwrap_err().detail;
+    let detail = destination.publish_to(&row, delivery()).await.unwrap_err().whole().to_owned();
     assert!(detail.contains("401") && !detail.contains("canary") && !detail.contains("Aladdin"), "{detail}");
     destination.publish_to(&plain, delivery()).await.unwrap_err();
     let seen = receiver.seen();
@@ -165,7 +165,7 @@ async fn own_headers_and_logins_stay_with_their_endpoint_and_out_of_errors() {
     for headers in ["canary", r#"["canary"]"#, r#"{"a: canary": ""}"#, r#"{"a": "canary\r\nb: c"}"#] {
         let fault = destination.publish_to(&with(headers), delivery()).await.unwrap_err();
         assert_eq!(
-            (fault.class, &*fault.code.name(), fault.detail.contains("canary")),
+            (fault.class, &*fault.code.name(), fault.whole().contains("canary")),
             (Class::Transient, "endpoint_headers", false)
         );
     }

@@ -42,7 +42,7 @@ async fn at_least_once_after_500() {
     let mut message = delivery();
     let fault = destination.publish(message.clone()).await.unwrap_err();
     assert_eq!((fault.class, fault.code.name().as_ref(), fault.trips_breaker()), (Class::Transient, "http_500", true));
-    assert_eq!(fault.detail, "HTTP 500 Internal Server Error: boom");
+    assert_eq!(fault.whole(), "HTTP 500 Internal Server Error: boom");
     message.attempt += 1;
     destination.publish(message.clone()).await.unwrap();
     let seen = receiver.seen();

@@ -57,8 +57,8 @@ async fn redirects_are_not_followed() {
         let fault = publish(&destination).await.unwrap_err();
         assert_eq!((fault.class, fault.code.name().into_owned()), (Class::Transient, format!("http_{status}")));
         let shown = format!("http://{}/next", elsewhere.address);
-        assert!(fault.detail.contains(&status.to_string()) && fault.detail.contains(&shown), "{}", fault.detail);
-        assert!(!fault.detail.contains("canary-7731"), "{}", fault.detail);
+        assert!(fault.whole().contains(&status.to_string()) && fault.whole().contains(&shown), "{}", fault.whole());
+        assert!(!fault.whole().contains("canary-7731"), "{}", fault.whole());
         assert_eq!(receiver.seen()[0].header("Authorization"), Some("Bearer t0ken"));
     }
     assert_eq!(elsewhere.connections(), 0);
@@ -95,7 +95,7 @@ async fn permanent_status_is_dead() {
     let rules = vec![StatusRule::Exactly(410), StatusRule::ServerErrors];
     let listed = destination(&receiver.url(), |config| config.settings.permanent_statuses = rules.clone());
     let fault = publish(&listed).await.unwrap_err();
-    assert_eq!((fault.class, fault.detail.as_str()), (Class::Refused, "HTTP 410 Gone: gone for good"));
+    assert_eq!((fault.class, fault.whole()), (Class::Refused, "HTTP 410 Gone: gone for good"));
     assert_eq!(receiver.seen().len(), 1);
     let outcome = async |status, rule| {
         let receiver = Receiver::start(vec![answer(status, &[], "")]).await;
@@ -117,7 +117,7 @@ fn hasty(url: &str) -> HttpDestination {
 
 fn assert_timed_out(fault: &Fault, class: Class, phase: &str) {
     assert_eq!((fault.class, fault.trips_breaker()), (class, class != Class::NotConnected), "{fault}");
-    assert!(fault.detail.contains("within 300 ms") && fault.detail.ends_with(phase), "{fault}");
+    assert!(fault.whole().contains("within 300 ms") && fault.whole().ends_with(phase), "{fault}");
 }
 
 /// conformance 60, case D18
@@ -173,7 +173,7 @@ async fn names_the_phases_before_the_connection() {
     let (_full, address) = full_backlog().await;
     let fault = publish(&hasty(&format!("http://{address}/"))).await.unwrap_err();
     assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "connect_timeout"), "{fault}");
-    assert!(fault.detail.contains("within 150 ms") && fault.detail.ends_with("while connecting"), "{fault}");
+    assert!(fault.whole().contains("within 150 ms") && fault.whole().ends_with("while connecting"), "{fault}");
 }
 
 /// The lease of the worker may end before the time-out of the destination.
@@ -186,7 +186,7 @@ async fn an_attempt_ends_with_the_lease() {
     .await;
     let destination = destination(&format!("http://{silent}/"), |_| {});
     let fault = destination.publish(Delivery { time_left: Duration::from_millis(50), ..delivery() }).await.unwrap_err();
-    assert!(fault.detail.contains("within 50 ms"), "{fault}");
+    assert!(fault.whole().contains("within 50 ms"), "{fault}");
 }
 
 /// A listener that accepts no further connection, since its backlog is full.
@@ -314,7 +314,7 @@ async fn a_failed_answer_is_kept_up_to_its_bound() {
     let receiver = Receiver::start(vec![answer(500, &[], &"é".repeat(5000))]).await;
     let destination = destination(&receiver.url(), |config| config.error_body_bytes_max = 9);
     let fault = publish(&destination).await.unwrap_err();
-    assert_eq!(fault.detail, "HTTP 500 Internal Server Error: éééé");
+    assert_eq!(fault.whole(), "HTTP 500 Internal Server Error: éééé");
     publish(&destination).await.unwrap_err();
     assert_eq!(receiver.connections(), 1, "a small rest is read, so that the connection can be kept");
 }
@@ -334,7 +334,7 @@ impl<F: Fn() -> Option<Vec<SocketAddr>> + Send + Sync + 'static> Resolve for Nam
 
 fn assert_forbidden(fault: &Fault) {
     assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "private_address"), "{fault}");
-    assert!(fault.detail.contains("blockPrivateAddresses"), "{fault}");
+    assert!(fault.whole().contains("blockPrivateAddresses"), "{fault}");
 }
 
 /// conformance 61
@@ -362,7 +362,7 @@ async fn private_addresses_are_refused() {
         }));
     });
     let fault = publish(&destination).await.unwrap_err();
-    assert!(fault.detail.contains("blockPrivateAddresses"), "{fault}");
+    assert!(fault.whole().contains("blockPrivateAddresses"), "{fault}");
     assert_eq!(receiver.connections(), 0);
 }
 
@@ -409,9 +409,9 @@ async fn an_echoing_receiver_reveals_no_secret() {
     });
     let fault = publish(&destination).await.unwrap_err();
     for hidden in ["canary", "Y2FuYXJ5", "dXNlcjpj"] {
-        assert!(!fault.detail.contains(hidden), "{fault}");
+        assert!(!fault.whole().contains(hidden), "{fault}");
     }
-    assert!(fault.detail.starts_with("HTTP 401 Unauthorized: no access"), "{fault}");
+    assert!(fault.whole().starts_with("HTTP 401 Unauthorized: no access"), "{fault}");
 }
 
 /// A secret that the cut would split is not shown in part.
@@ -425,7 +425,7 @@ async fn a_cut_through_a_secret_shows_no_part_of_it() {
             config.error_body_bytes_max = 64;
         });
         let fault = publish(&destination).await.unwrap_err();
-        assert!(!fault.detail.contains("canary"), "{fault}");
+        assert!(!fault.whole().contains("canary"), "{fault}");
     }
 }
 
@@ -503,7 +503,7 @@ async fn a_header_that_cannot_travel_is_refused() {
     ] {
         let fault = destination.publish(change).await.unwrap_err();
         assert_eq!(fault.class, Class::Refused);
-        assert!(fault.detail.contains(named), "{fault}");
+        assert!(fault.whole().contains(named), "{fault}");
     }
     assert!(receiver.seen().is_empty());
 }

@@ -37,7 +37,7 @@ async fn a_secret_url_is_followed_when_it_changes_and_never_shown() {
     let destination = secret_destination(Secret::from_fn(move || Ok(shared.lock().unwrap().as_str().into())), false);
     for status in ["HTTP 404 Not Found: Cannot POST", "HTTP 308 Permanent Redirect"] {
         let fault = publish(&destination).await.unwrap_err();
-        assert!(fault.detail.starts_with(status), "{fault}");
+        assert!(fault.whole().starts_with(status), "{fault}");
         let shown = format!("{fault} {destination:?}");
         assert!(!shown.contains("canary") && !shown.contains("127.0.0.1"), "{shown}");
     }
@@ -63,8 +63,8 @@ async fn an_unusable_secret_url_is_no_attempt() {
         let destination = secret_destination(Secret::fixed(url), requires_https);
         for fault in [publish(&destination).await.unwrap_err(), destination.probe().await.unwrap_err()] {
             assert_eq!(fault.class, Class::NotConnected, "{fault}");
-            assert!(fault.detail.contains(reason), "{fault}");
-            assert!(!fault.detail.contains("canary") && !fault.detail.contains("localhost"), "{fault}");
+            assert!(fault.whole().contains(reason), "{fault}");
+            assert!(!fault.whole().contains("canary") && !fault.whole().contains("localhost"), "{fault}");
         }
     }
     assert_eq!(receiver.connections(), 0);
@@ -90,7 +90,7 @@ async fn http_goes_to_the_proxy_with_the_whole_url() {
     assert_eq!(request.header("Proxy-Authorization"), Some(LOGIN));
     assert_eq!(request.header("Host"), Some(receiver.address.to_string().as_str()));
     let fault = publish(&proxied).await.unwrap_err();
-    assert!(fault.code.name() == "http_407" && !fault.detail.contains("sesame"), "{fault}");
+    assert!(fault.code.name() == "http_407" && !fault.whole().contains("sesame"), "{fault}");
 
     let blocked = destination(&url, |config| {
         (config.proxy, config.block_private_addresses) = (proxy(forwarder.address, "open sesame"), true);
@@ -126,7 +126,7 @@ async fn https_goes_through_a_tunnel() {
     };
     let fault = publish(&with("wrong")).await.unwrap_err();
     assert_eq!((fault.class, fault.code.name().as_ref()), (Class::NotConnected, "proxy"));
-    assert!(fault.detail.contains("HTTP 407"), "{fault}");
+    assert!(fault.whole().contains("HTTP 407"), "{fault}");
     publish(&with("open sesame")).await.unwrap();
     assert_eq!(*lines.lock().unwrap(), [format!("CONNECT localhost:{} HTTP/1.1", behind.port())]);
     assert_eq!(receiver.shown.lock().unwrap().len(), 1);

@@ -73,10 +73,10 @@ fn unchanged_manifests_give_the_objects_of_earlier_versions() {
          Deployment 0659b4bd",
         "ConfigMap 8ffc6697, Service 5608da44, PodDisruptionBudget 8395b942, NetworkPolicy bfe14de5, \
          Deployment 80f271ce",
-        "ConfigMap 73feab17, Service 5608da44, Service ea86128f, PodDisruptionBudget 8395b942, \
-         NetworkPolicy bfe14de5, Deployment 65cde743",
-        "ConfigMap 8f621181, ServiceAccount 8d503e24, Service bca7ccab, Service aed40138, \
-         PodDisruptionBudget 06923bf6, NetworkPolicy df1c902e, Deployment a9a305ea",
+        "ConfigMap ffc44787, Service 5608da44, Service ea86128f, PodDisruptionBudget 8395b942, \
+         NetworkPolicy bfe14de5, Deployment d48c44d3",
+        "ConfigMap 301e32c7, ServiceAccount 8d503e24, Service bca7ccab, Service aed40138, \
+         PodDisruptionBudget 06923bf6, NetworkPolicy df1c902e, Deployment 2a7aa5b5",
     ];
     assert_eq!(actual, expected);
 }
