@@ -45,7 +45,10 @@ async fn a_renamed_source_goes_on_in_its_rabbitmq_stream_and_an_added_one_reads_
     // Runs a worker until each Source has read two more messages, and returns the keys that each has stored.
     let round = async |world: &World, first: u32, sources: &[&str]| {
         let worker = world.start().await;
-        line.publish(&numbered(first..first + 2)).await;
+        // A worker is ready before it has declared the stream.
+        for message in numbered(first..first + 2).chunks(1) {
+            queuebox_testkit::eventually_ok("the stream takes it", PATIENCE, || line.try_publish(message)).await;
+        }
         for source in sources {
             let saved = format!("scope = 'position inbox {source}' AND worker LIKE '{} %'", first + 1);
             world
