@@ -79,5 +79,12 @@ fn shared(one: &SourceConnector, other: &SourceConnector) -> Option<Shared> {
 }
 
 fn have_common_server(one: &str, other: &str) -> bool {
-    one.split(',').any(|server| other.split(',').any(|it| it.trim() == server.trim()))
+    one.split(',').any(|server| other.split(',').any(|it| host_and_port(it) == host_and_port(server)))
+}
+
+/// One spelling for the addresses of a server. 4222 is the default port of NATS, and Kafka has none.
+fn host_and_port(server: &str) -> String {
+    let server = server.trim().to_ascii_lowercase();
+    let address = server.split_once("://").map_or(server.as_str(), |(_, address)| address);
+    address.trim_end_matches('/').trim_end_matches(":4222").replace("127.0.0.1", "localhost")
 }

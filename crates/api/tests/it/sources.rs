@@ -46,6 +46,15 @@ fn the_second_source_on_a_subscription_is_refused() {
 }
 
 #[test]
+fn another_spelling_of_a_server_is_the_same_server() {
+    let source = |servers| format!("nats: {{servers: '{servers}', stream: s, durable: d}}");
+    for servers in ["127.0.0.1:4222", "nats://127.0.0.1:4222/", "nats://LocalHost", "nats://b, tls://localhost:4222"] {
+        assert_eq!(report("", &[&source("nats://127.0.0.1:4222"), &source(servers)]).problems.len(), 1, "{servers}");
+    }
+    assert!(report("", &[&source("localhost"), &source("localhost:4223")]).problems.is_empty());
+}
+
+#[test]
 fn two_sources_may_read_a_stream_if_both_say_so() {
     let source = |is_stream| format!("rabbitmq: {{url: 'amqp://a', queueName: q, stream: {is_stream}}}");
     assert!(!warns_of("spec.rabbitmq.queueName", &report("", &[&source(true), &source(true)])));
