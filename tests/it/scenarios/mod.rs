@@ -8,6 +8,7 @@ mod causes;
 pub mod claims;
 mod cleanup;
 mod conditions;
+mod confirmations;
 mod endpoints;
 mod erase;
 mod expiry;

@@ -73,7 +73,7 @@ pub enum RequestError {
     #[error("{0}")]
     WrongState(String),
     /// The messages of a [`Summary`] were not found again. The text says what to do.
-    #[error("Nothing was changed: the messages are no longer those of the preview, or the filters differ. {0}")]
+    #[error("Nothing was changed: the messages are no longer those of the preview, or the request differs. {0}")]
     Outdated(&'static str),
     /// An export has met a message that it can't write whole.
     #[error("The export would lack the content of message {id}, because {}", .lack.explanation())]

@@ -14,7 +14,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use queuebox_core::{Uuid, ports::history::HistoryRow};
 use sha2::{Digest as _, Sha256};
 
-use super::Verb;
+use super::{Request, Verb};
 
 /// What must be equal for a row to count as the one that was shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +75,13 @@ pub enum Preview {
 impl Preview {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         Summary::parse(text).map(Self::Summary).or_else(|| Listed::parse(text).map(Self::Listed))
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        match self {
+            Self::Listed(listed) => listed.count(),
+            Self::Summary(summary) => summary.count,
+        }
     }
 }
 
@@ -152,6 +159,14 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// The sum begins with a mark of the action, so that the preview of a replay confirms no discard. A discard has no
+    /// mark, because an export stands for its preview too.
+    fn of_action(verb: Verb, request: &Request) -> Self {
+        let action = format!("{} {:?} {}", verb.noun(), request.to, request.delete);
+        let sum = if verb == Verb::Discard { 0 } else { number(&Sha256::digest(action)) };
+        Self { sum, ..Self::default() }
+    }
+
     pub(crate) fn add(&mut self, identity: Identity, row: &HistoryRow) {
         self.count += 1;
         self.newest_us = self.newest_us.max(identity.since_us(row));
@@ -191,8 +206,8 @@ pub(super) struct Recorder {
 
 impl Recorder {
     /// The preview of more than `listed_max` rows is a summary.
-    pub fn new(identity: Identity, listed_max: usize) -> Self {
-        Self { identity, listed_max, marks: Vec::new(), summary: Summary::default() }
+    pub fn new(verb: Verb, request: &Request, listed_max: usize) -> Self {
+        Self { identity: Identity::of(verb), listed_max, marks: Vec::new(), summary: Summary::of_action(verb, request) }
     }
 
     pub fn add(&mut self, row: &HistoryRow) {

@@ -162,7 +162,8 @@ impl Request {
         [filters, more].concat()
     }
 
-    /// Reads a request. Null is the same as an absent field.
+    /// Reads a request. Null is the same as an absent field, except in `confirm`: a script whose dry run has failed sends
+    /// that, and would take all messages.
     ///
     /// # Errors
     /// [`RequestError::Invalid`] with the name of the field, for an unknown one with the nearest known one. That there is a
@@ -178,7 +179,7 @@ impl Request {
             if !known.contains(&name.as_str()) {
                 return Err(RequestError::Invalid(unknown_field(name, &known)));
             }
-            if !value.is_null() {
+            if !value.is_null() || name == "confirm" {
                 request
                     .set(table, verb, name, value)
                     .map_err(|problem| RequestError::Invalid(format!("{name}: {problem}")))?;
@@ -195,6 +196,9 @@ impl Request {
         }
         if request.dry_run && request.confirm.is_some() {
             return Err(RequestError::Invalid("confirm: must not be set together with dryRun".to_owned()));
+        }
+        if request.confirm.as_ref().zip(request.limit).is_some_and(|(shown, limit)| shown.count() > limit) {
+            return Err(RequestError::Invalid("limit: must be that of the dry run which confirm is from".to_owned()));
         }
         Ok(request)
     }

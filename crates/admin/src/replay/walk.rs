@@ -408,7 +408,7 @@ impl<'a> Walk<'a> {
     async fn count(&mut self, extent: Extent, progress: Progress<'_>) -> Result<(DryRun, Summary), Fault> {
         let (mut pages, identity) = (self.pages().await?, Identity::of(self.verb));
         let (mut found, mut keys) = (DryRun::default(), Keys::default());
-        let mut recorder = Recorder::new(identity, extent.listed_max);
+        let mut recorder = Recorder::new(self.verb, self.request, extent.listed_max);
         'pages: while let Some(rows) = self.next(&mut pages).await? {
             progress(found.matched);
             for row in rows {
