@@ -41,18 +41,24 @@ pub const RECEIVED_QUERY: &str = "x-received-query";
 pub const SECRET_HEADERS: [&str; 3] = ["Authorization", "Proxy-Authorization", "Cookie"];
 
 /// The ends of the names under which gateways and clients send credentials, in lower case.
-const CREDENTIAL_ENDINGS: [&str; 13] = [
+const CREDENTIAL_ENDINGS: [&str; 19] = [
+    "access-key",
     "api-key",
     "apikey",
+    "auth-key",
     "authorization",
     "cookie",
     "credential",
+    "credentials",
     "functions-key",
     "jwt",
     "jwt-assertion",
     "oidc-data",
+    "origin-verify",
     "password",
+    "sas-key",
     "secret",
+    "secret-key",
     "subscription-key",
     "token",
 ];

@@ -51,7 +51,9 @@ pub fn topic(row: &PushRow, templates: &HashMap<String, Template>) -> Topic {
 /// The stored headers, then the four that only the relay sets (contract 8). Invalid ones count as none.
 pub fn forwarded_headers(row: &PushRow) -> String {
     let mut headers = headers::parse(&row.headers).unwrap_or_default();
-    headers.retain(|(name, _)| !RELAY_HEADERS.iter().chain(&[BODY_DIGEST]).any(|ours| ours.eq_ignore_ascii_case(name)));
+    // Receivers trust the last two, which are only set for some messages.
+    let ours = || RELAY_HEADERS.into_iter().chain([BODY_DIGEST, crate::outbox::copies::ORIGINAL_ID, "x-row-id"]);
+    headers.retain(|(name, _)| !ours().any(|ours| ours.eq_ignore_ascii_case(name)));
     let [inbox_id, source, idempotency_key, correlation_id] = RELAY_HEADERS.map(str::to_owned);
     headers.push((inbox_id, row.id.to_string()));
     headers.push((source, row.source.clone()));
@@ -76,7 +78,7 @@ mod tests {
             aggregate_id: None,
             event_type: None,
             topic: None,
-            headers: r#"{"a":"1","X-Inbox-ID":"evil","X-SOURCE":"evil","x-idempotency-key":"evil","x-correlation-id":"evil","n":5,"z":null}"#
+            headers: r#"{"a":"1","X-Row-Id":"evil","X-Original-Message-Id":"evil","X-Inbox-ID":"evil","X-SOURCE":"evil","x-idempotency-key":"evil","x-correlation-id":"evil","n":5,"z":null}"#
                 .into(),
             correlation_id: Some("c".into()),
             trace_parent: None,
