@@ -148,6 +148,10 @@ impl Takeover {
     pub const NONE: &str = "1 = 0";
 }
 
+/// Roles that stand for everybody: PostgreSQL's own, and those that Supabase, PostgREST and Neon use for requests from the
+/// internet. On Supabase everybody who signs up is `authenticated`.
+pub const ANONYMOUS_ROLES: [&str; 5] = ["public", "anon", "anonymous", "web_anon", "authenticated"];
+
 /// Begins a line of a script that users must see, even if they don't read the rest.
 pub const SCRIPT_WARNING: &str = "-- Warning: ";
 

@@ -1,9 +1,12 @@
 //! The applications of a database: who can use the tables, and whether they can commit in two phases.
 
-use queuebox_core::{FaultCode, ports::schema::Finding};
+use queuebox_core::{
+    FaultCode,
+    ports::schema::{ANONYMOUS_ROLES, Finding},
+};
 use queuebox_sql::{
     Dialect,
-    anonymous::{ANONYMOUS, TABLES},
+    anonymous::TABLES,
     endpoints::table_name,
     findings::{ok, warning},
 };
@@ -33,6 +36,31 @@ SELECT a.name, string_agg(DISTINCT c.oid::regclass::text, ', ')
            SELECT FROM pg_policy p WHERE p.polrelid = c.oid AND p.polpermissive AND p.polcmd::text IN ('*', g.command)
               AND p.polroles && ARRAY[0, a.oid]::oid[]))
  GROUP BY a.name ORDER BY a.name";
+
+/// The statements that take from the roles `$1` what the owner of the tables `$2` can't revoke: rights that another role has
+/// granted, and memberships that bring rights.
+const INDIRECT_RIGHTS: &str = "
+WITH held AS (
+    SELECT c.oid, c.relowner, a.grantee, a.grantor
+      FROM pg_class c,
+           LATERAL (SELECT coalesce(c.relacl, acldefault('r', c.relowner))
+                    UNION ALL SELECT attacl FROM pg_attribute WHERE attrelid = c.oid AND attacl IS NOT NULL) AS l(acl),
+           aclexplode(l.acl) AS a
+     WHERE c.oid IN (SELECT to_regclass(t.name)::oid FROM unnest($2::text[]) AS t(name))
+), holders AS (
+    SELECT oid FROM pg_roles
+     WHERE oid IN (SELECT grantee FROM held) OR rolname IN ('pg_read_all_data', 'pg_write_all_data')
+)
+SELECT format('SET ROLE %s; REVOKE ALL ON %s FROM %s; RESET ROLE;', h.grantor::regrole, h.oid::regclass,
+              coalesce(r.rolname::text, 'public'))
+  FROM held h LEFT JOIN pg_roles r ON r.oid = h.grantee
+ WHERE h.grantor <> h.relowner AND coalesce(r.rolname::text, 'public') = ANY ($1::text[])
+ UNION
+SELECT format('REVOKE %s FROM %s;', m.roleid::regrole, r.rolname)
+  FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.member
+ WHERE r.rolname::text = ANY ($1::text[]) AND m.roleid::regrole::text <> ALL ($1::text[])
+   AND EXISTS (SELECT FROM holders h WHERE pg_has_role(m.roleid, h.oid, 'USAGE'))
+ ORDER BY 1";
 
 /// The roles that own the outbox or were allowed to change it.
 const WRITERS: &str = "
@@ -64,12 +92,12 @@ impl PostgresStore {
         let allowed = &self.config.allowed_anonymous_roles;
         // Every role has the rights of `public`.
         let is_allowed = |role: &&str| allowed.iter().any(|it| it == role || it == "public");
-        let roles: Vec<&str> = ANONYMOUS.into_iter().filter(|role| !is_allowed(role)).collect();
+        let roles: Vec<&str> = ANONYMOUS_ROLES.into_iter().filter(|role| !is_allowed(role)).collect();
         let templates = TABLES.map(|table| format!("{{{table}}}")).into_iter();
         let templates = templates.chain(endpoint_tables.iter().map(|name| table_name(Dialect::Postgres, name)));
         let tables: Vec<String> = templates.map(|it| self.names.render(&it, &[]).trim().to_owned()).collect();
         let (mut found, mut statements) = (Vec::new(), Vec::new());
-        for row in &self.db.rows(&ANONYMOUS_USERS.into(), Args::new().bind(roles).bind(tables)).await? {
+        for row in &self.db.rows(&ANONYMOUS_USERS.into(), Args::new().bind(roles).bind(tables.clone())).await? {
             let mut cells = RowReader::of(row);
             let (role, tables): (String, String) = (cells.next()?, cells.next()?);
             statements.push(format!("REVOKE ALL ON {tables} FROM {role};"));
@@ -78,11 +106,14 @@ impl PostgresStore {
         if found.is_empty() {
             return Ok(());
         }
+        for row in &self.db.rows(&INDIRECT_RIGHTS.into(), Args::new().bind(found.clone()).bind(tables)).await? {
+            statements.push(RowReader::of(row).next()?);
+        }
         let named = [allowed.as_slice(), &found].concat().join(", ");
         let detail = format!(
             "anonymous roles can read or write messages or secrets: {}. If that is meant, add \"allowedAnonymousRoles: \
              [{named}]\" to Relay.spec.database.postgres. Otherwise give your applications and workers rights of their own \
-             (\"queuebox migrate --print-grants\"), and run this as the owner of the tables:\n{}",
+             (\"queuebox migrate --print-grants\"), and run this as an administrator:\n{}",
             found.join(", "),
             statements.join("\n")
         );

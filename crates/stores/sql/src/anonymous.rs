@@ -3,9 +3,7 @@
 //! A REST API on the database runs requests from the internet under such a role, and default privileges often give it
 //! every new table. Whatever creates a table closes it. No statement of ours changes the rights on a table that existed before.
 
-/// Roles that stand for everybody: PostgreSQL's own, and those that Supabase, PostgREST and Neon use for requests from the
-/// internet. On Supabase everybody who signs up is `authenticated`.
-pub const ANONYMOUS: [&str; 5] = ["public", "anon", "anonymous", "web_anon", "authenticated"];
+use queuebox_core::ports::schema::ANONYMOUS_ROLES;
 
 /// The templates of QueueBox's tables are these words in braces.
 pub const TABLES: [&str; 7] = ["outbox", "inbox", "worker", "lane", "pause", "endpoint", "history"];
@@ -22,7 +20,7 @@ pub fn closing<T: AsRef<str>>(tables: impl IntoIterator<Item = T>) -> Option<Str
              AND pg_has_role(c.relowner, 'USAGE') AND coalesce(r.rolname::text, 'public') IN ('{}') \
              LOOP EXECUTE format('REVOKE ALL ON %s FROM %s', held.name, held.role); END LOOP; END $close$",
             tables.join(", "),
-            ANONYMOUS.join("', '")
+            ANONYMOUS_ROLES.join("', '")
         )
     })
 }

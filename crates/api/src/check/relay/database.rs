@@ -9,6 +9,8 @@ use queuebox_core::{
 
 use queuebox_core::settings::auth::{GoogleToken, OutboundAuth};
 
+use queuebox_core::ports::schema::ANONYMOUS_ROLES;
+
 use super::{SECOND, duration};
 use crate::{
     check::{Checker, Target, http},
@@ -236,6 +238,10 @@ fn server(checker: &Checker<'_>, at: &str, spec: &ServerSpec, port: u16, mode: T
         checker.error(&format!("{at}.allowedAnonymousRoles"), "only PostgreSQL has such roles; remove it");
     }
     let allowed_anonymous_roles = spec.allowed_anonymous_roles.clone().unwrap_or_default();
+    for role in allowed_anonymous_roles.iter().filter(|role| !ANONYMOUS_ROLES.contains(&role.as_str())) {
+        let problem = format!("unknown role {role:?}: must be one of {}", ANONYMOUS_ROLES.join(", "));
+        checker.error(&format!("{at}.allowedAnonymousRoles"), problem);
+    }
     let server =
         Server { login, token_source: oauth2.or(google), schema: spec.schema.clone(), allowed_anonymous_roles, tls };
     check_token_is_encrypted(checker, at, &server);

@@ -72,6 +72,23 @@ async fn open_tables_are_refused_until_they_are_closed_or_the_role_is_allowed() 
 }
 
 #[tokio::test]
+async fn the_printed_statements_also_end_indirect_rights() {
+    let h = with_default_grants().await;
+    let (store, app) = (h.open(), queuebox_testkit::unique("app_"));
+    store.migrate(MigrateOptions::default()).await.unwrap();
+    h.execute(&format!("CREATE ROLE {app}; GRANT SELECT ON outbox TO {app} WITH GRANT OPTION")).await;
+    for opening in [
+        format!("GRANT {app} TO anon"),
+        format!("SET ROLE {app}; GRANT SELECT (payload) ON outbox TO anon; RESET ROLE"),
+    ] {
+        h.execute(&opening).await;
+        let refusal = store.check_access(&[]).await.unwrap_err().detail;
+        h.execute(refusal.split_once(":\n").unwrap().1).await;
+        store.check_access(&[]).await.expect(&opening);
+    }
+}
+
+#[tokio::test]
 async fn an_application_commits_in_two_phases_while_workers_poll() {
     let h = PostgresHarness::start(Setup::default()).await;
     let listening = h.open();
