@@ -182,3 +182,14 @@ async fn giving_up_keeps_the_text(world: &World, worker: &Worker) {
 
 on_every_database!(outputs_without_a_login_have_only_summaries, hidden_payloads_hide_the_text_of_errors);
 on_sqlserver!(outputs_without_a_login_have_only_summaries, hidden_payloads_hide_the_text_of_errors);
+
+#[tokio::test]
+async fn the_log_names_a_constraint_that_refuses_a_webhook_on_postgres() {
+    let world = World::on(Kind::Postgres).await.source("hooks", json!({}));
+    let worker = world.start().await;
+    world.db.execute("ALTER TABLE inbox ADD CONSTRAINT no_iban CHECK (payload->>'iban' IS NULL)").await;
+    assert_eq!(worker.post("hooks", marked(1)).await.status, 400);
+    worker.process.wait_output("no_iban", PATIENCE).await;
+    world.finish().await;
+    assert_unmarked("the log", &worker.process.output(), &[MARK]);
+}

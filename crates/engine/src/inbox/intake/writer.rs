@@ -256,6 +256,8 @@ impl Writer {
         }
         if !self.config.kind.is_broker() {
             self.count(&InboxEvent::Rejected(Rejection::ExtractionFailed));
+            // Otherwise only the sender would learn of a constraint.
+            tracing::warn!(source = %self.config.name, code = %fault.code, "the database refuses a webhook: {fault}");
             if !self.config.settings.keeps_invalid_elements {
                 return refusal();
             }
