@@ -330,7 +330,9 @@ fn advice(error: &sqlx::Error, target: &Target, username: &str) -> String {
         Some("42501") => format!("; GRANT CONNECT ON DATABASE \"{database}\" TO \"{username}\""),
         Some(_) => String::new(),
         None if matches!(error, sqlx::Error::Tls(_)) || error.to_string().contains("invalid peer certificate") => {
-            format!("; check {fields}.tls; a certificate that names no host needs the mode VerifyCAOnly")
+            format!(
+                "; check {fields}.tls, sslmode and PGSSLMODE; a certificate that names no host needs the mode VerifyCAOnly"
+            )
         }
         None => target.address_advice(fields),
     }
