@@ -113,10 +113,8 @@ impl fmt::Display for Placeholder {
 /// Where a template stands, and so which placeholders it knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Vocabulary {
-    /// All values of a message in the outbox. An unknown placeholder is an error.
+    /// All values of a message in the outbox.
     Address,
-    /// `routingKey`: as an address, but an unknown placeholder is a missing one.
-    RoutingKey,
     /// A Source's `topic`: source and event type.
     SourceTopic,
 }
@@ -129,9 +127,7 @@ impl Vocabulary {
     /// The placeholders, for error texts.
     fn known(self) -> &'static str {
         match self {
-            Self::Address | Self::RoutingKey => {
-                "messageId, timestamp, topic, key, aggregateType, headers.<name> and payload.<name>"
-            }
+            Self::Address => "messageId, timestamp, topic, key, aggregateType, headers.<name> and payload.<name>",
             Self::SourceTopic => "source and eventType",
         }
     }
@@ -153,12 +149,15 @@ pub enum TemplateError {
     Unclosed(usize),
 }
 
+/// A placeholder or a column that is missing, null or empty in a message.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the message has no value for {0}")]
+pub struct MissingValue(String);
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Part {
     Literal(String),
     Value(Placeholder),
-    /// Routing keys only: becomes the default.
-    Missing,
 }
 
 /// What a template is rendered from. Unused fields may stay at their default.
@@ -204,8 +203,8 @@ impl<'a> From<&'a Delivery> for TemplateContext<'a> {
 pub struct Template {
     text: String,
     parts: Vec<Part>,
-    /// What a placeholder without a value becomes.
-    missing: String,
+    /// What a placeholder without a value becomes, if the manifest says so.
+    missing: Option<String>,
 }
 
 impl Template {
@@ -228,13 +227,13 @@ impl Template {
         if !rest.is_empty() {
             parts.push(Part::Literal(rest.to_owned()));
         }
-        Ok(Self { text: text.to_owned(), parts, missing: String::new() })
+        Ok(Self { text: text.to_owned(), parts, missing: None })
     }
 
-    /// The same template with another text for placeholders without a value (`routingKeyMissingFieldDefault`).
+    /// The same template with a text for placeholders without a value (`routingKeyMissingFieldDefault`).
     #[must_use]
     pub fn with_default(mut self, missing: impl Into<String>) -> Self {
-        self.missing = missing.into();
+        self.missing = Some(missing.into());
         self
     }
 
@@ -247,7 +246,7 @@ impl Template {
     pub fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
         self.parts.iter().filter_map(|part| match part {
             Part::Value(placeholder) => Some(placeholder),
-            Part::Literal(_) | Part::Missing => None,
+            Part::Literal(_) => None,
         })
     }
 
@@ -261,12 +260,11 @@ impl Template {
         self.placeholders().any(|placeholder| matches!(placeholder, Placeholder::Header(_)))
     }
 
-    /// Like [`render`](Self::render), but `None` if a placeholder has no value.
+    /// Like [`render`](Self::render) for what may be left out: `None` if a value is missing or null.
     pub fn render_complete(&self, context: &TemplateContext<'_>) -> Option<String> {
         let texts = self.parts.iter().map(|part| match part {
             Part::Literal(literal) => Some(Cow::from(literal)),
             Part::Value(placeholder) => placeholder.value(context),
-            Part::Missing => None,
         });
         texts.collect()
     }
@@ -278,32 +276,45 @@ impl Template {
             Part::Literal(literal) => Some(Cow::from(literal)),
             Part::Value(Placeholder::Header(name)) => header(name).map(|(_, value)| Cow::from(value)),
             Part::Value(placeholder) => placeholder.value(context),
-            Part::Missing => None,
         });
         texts.map(|text| text.filter(|text| !text.is_empty())).collect()
     }
 
     /// Fills in the placeholders. Strings go in as they are, numbers with their digits, objects and arrays as compact JSON
-    /// text; null and what is not there become the default.
-    pub fn render(&self, context: &TemplateContext<'_>) -> String {
+    /// text.
+    ///
+    /// # Errors
+    /// A placeholder has no value, and the template has no default.
+    pub fn render(&self, context: &TemplateContext<'_>) -> Result<String, MissingValue> {
         let mut out = String::with_capacity(self.text.len());
         for part in &self.parts {
             match part {
                 Part::Literal(literal) => out.push_str(literal),
-                Part::Missing => out.push_str(&self.missing),
-                Part::Value(placeholder) => {
-                    out.push_str(placeholder.value(context).as_deref().unwrap_or(&self.missing))
-                }
+                Part::Value(placeholder) => match (placeholder.value(context), &self.missing) {
+                    (Some(value), default) if !value.is_empty() || default.is_some() => out.push_str(&value),
+                    (_, Some(default)) => out.push_str(default),
+                    (_, None) => return Err(MissingValue(placeholder.to_string())),
+                },
             }
         }
-        out
+        Ok(out)
+    }
+
+    /// Renders a routing key or a record key. A plain `{{ key }}` is empty for a message without a key.
+    ///
+    /// # Errors
+    /// As for [`render`](Self::render).
+    pub fn render_key(&self, context: &TemplateContext<'_>) -> Result<String, MissingValue> {
+        match self.render(context) {
+            Err(_) if self.parts == [Part::Value(Placeholder::Key)] => Ok(String::new()),
+            rendered => rendered,
+        }
     }
 }
 
 fn placeholder(name: &str, vocabulary: Vocabulary) -> Result<Part, TemplateError> {
     match Placeholder::parse(name) {
         Some(known) if vocabulary.knows(&known) => Ok(Part::Value(known)),
-        _ if vocabulary == Vocabulary::RoutingKey => Ok(Part::Missing),
         _ => Err(TemplateError::Unknown { name: name.to_owned(), known: vocabulary.known() }),
     }
 }
@@ -343,15 +354,18 @@ pub enum Address {
 }
 
 impl Address {
-    /// The address of one message. `None` when it is empty, which fails the attempt.
-    pub fn render(&self, context: &TemplateContext<'_>) -> Option<String> {
-        let address = match self {
-            Self::Column(Column::AggregateType) => context.aggregate_type.unwrap_or_default().to_owned(),
-            Self::Column(Column::Topic) => context.topic.to_owned(),
-            Self::Column(Column::Key) => context.key.unwrap_or_default().to_owned(),
-            Self::Template(template) => template.render(context),
+    /// The address of one message.
+    ///
+    /// # Errors
+    /// The message lacks the column, or a value of the template.
+    pub fn render(&self, context: &TemplateContext<'_>) -> Result<String, MissingValue> {
+        let (name, value) = match self {
+            Self::Column(Column::AggregateType) => ("aggregate_type", context.aggregate_type),
+            Self::Column(Column::Topic) => ("topic", Some(context.topic)),
+            Self::Column(Column::Key) => ("key", context.key),
+            Self::Template(template) => return template.render(context),
         };
-        Some(address).filter(|address| !address.is_empty())
+        value.filter(|it| !it.is_empty()).map(str::to_owned).ok_or_else(|| MissingValue(format!("the column {name}")))
     }
 
     /// Rendering reads the payload.
@@ -429,7 +443,7 @@ mod tests {
     }
 
     fn render(text: &str, vocabulary: Vocabulary) -> String {
-        Template::parse(text, vocabulary).unwrap().render(&context())
+        Template::parse(text, vocabulary).unwrap().render(&context()).unwrap()
     }
 
     #[test]
@@ -438,15 +452,11 @@ mod tests {
             ("orders", "orders"),
             ("{{ topic }}", "order.created"),
             ("{{topic}}/{{  key  }}", "order.created/k1"),
-            ("[{{ aggregateType }}]", "[]"),
             ("{{ payload.a.b }}", "x"),
             ("{{ data.a.b }}", "x"),
             ("{{ payload.a.n }}", "12345678901234567890.10"),
             ("{{ payload.a.list }}", r#"[1,{"k":2.50}]"#),
             ("{{ payload.a.t }}", "true"),
-            ("[{{ payload.a.none }}]", "[]"),
-            ("[{{ payload.a.b.c }}]", "[]"),
-            ("[{{ payload.nothing }}]", "[]"),
             ("{{ payload.naïve }}", "ü"),
             ("{{ payload.esc }}", "q"),
             ("{{ payload.twice }}", "2"),
@@ -462,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_placeholder_is_an_error_but_in_a_routing_key() {
+    fn an_unknown_placeholder_is_an_error() {
         for (text, vocabulary) in [
             ("{{ tpoic }}", Vocabulary::Address),
             ("{{ payload }}", Vocabulary::Address),
@@ -479,13 +489,26 @@ mod tests {
             error,
             "unknown placeholder \"{{ tpoic }}\": must be one of messageId, timestamp, topic, key, aggregateType, headers.<name> and payload.<name>"
         );
-        let key = Template::parse("{{ tpoic }}.{{ payload.x }}.{{ aggregateType }}.{{ key }}", Vocabulary::RoutingKey);
-        assert_eq!(key.unwrap().with_default("none").render(&context()), "none.none.none.k1");
+    }
+
+    #[test]
+    fn a_missing_value_never_becomes_part_of_an_address() {
+        let parse = |text: &str| Template::parse(text, Vocabulary::Address).unwrap();
+        let keyless = TemplateContext { key: None, payload: br#"{"none":null,"empty":""}"#, ..context() };
+        for name in ["key", "aggregateType", "headers.x", "payload.none", "payload.empty", "payload.a or payload.b"] {
+            let template = parse(&format!("orders.{{{{ {name} }}}}"));
+            let error = template.render_key(&keyless).unwrap_err().to_string();
+            assert_eq!(error, format!("the message has no value for {{{{ {name} }}}}"));
+        }
+        assert_eq!(parse("{{ key }}").render_key(&keyless).as_deref(), Ok(""));
+        assert!(Address::Template(parse("{{ key }}")).render(&keyless).is_err());
+        assert_eq!(parse("a.{{ key }}").with_default("none").render_key(&keyless).as_deref(), Ok("a.none"));
+        assert_eq!(parse("a.{{ key }}").with_default("").render_key(&keyless).as_deref(), Ok("a."));
     }
 
     #[test]
     fn an_open_placeholder_is_an_error_that_says_where() {
-        let error = Template::parse("é{{ topic", Vocabulary::RoutingKey).unwrap_err();
+        let error = Template::parse("é{{ topic", Vocabulary::Address).unwrap_err();
         assert_eq!(error.to_string(), "missing \"}}\" for the \"{{\" at character 2");
     }
 
@@ -500,28 +523,25 @@ mod tests {
     fn a_payload_that_is_no_object_has_no_members() {
         let template = Template::parse("<{{ payload.a }}>", Vocabulary::Address).unwrap();
         for payload in ["", "[1]", "7", "\"a\"", "{\"a\":", "{\"a\":1} x"] {
-            assert_eq!(
-                template.render(&TemplateContext { payload: payload.as_bytes(), ..context() }),
-                "<>",
+            assert!(
+                template.render(&TemplateContext { payload: payload.as_bytes(), ..context() }).is_err(),
                 "{payload}"
             );
         }
     }
 
     #[test]
-    fn an_empty_address_is_none() {
-        let address = Address::Template(Template::parse("{{ payload.nothing }}", Vocabulary::Address).unwrap());
-        assert_eq!(address.render(&context()), None);
-        assert_eq!(Address::Column(Column::AggregateType).render(&context()), None);
-        assert_eq!(Address::Column(Column::Key).render(&context()).as_deref(), Some("k1"));
-        assert_eq!(Address::Column(Column::Topic).render(&context()).as_deref(), Some("order.created"));
+    fn a_column_is_an_address_unless_it_is_empty() {
+        assert!(Address::Column(Column::AggregateType).render(&context()).is_err());
+        assert_eq!(Address::Column(Column::Key).render(&context()).as_deref(), Ok("k1"));
+        assert_eq!(Address::Column(Column::Topic).render(&context()).as_deref(), Ok("order.created"));
     }
 
     proptest::proptest! {
         #[test]
         fn no_text_breaks_the_parser(text in "[a-z{} .é]{0,40}") {
-            if let Ok(template) = Template::parse(&text, Vocabulary::RoutingKey) {
-                template.render(&context());
+            if let Ok(template) = Template::parse(&text, Vocabulary::Address) {
+                template.render(&context()).ok();
             }
         }
 

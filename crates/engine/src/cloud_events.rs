@@ -67,7 +67,8 @@ impl CloudEvents {
         let mut attributes = BTreeMap::from([
             ("id".to_owned(), delivery.id.to_string()),
             ("source".to_owned(), self.source.clone()),
-            ("type".to_owned(), self.event_type.render(&TemplateContext::from(&*delivery))),
+            // An empty type is refused below, unless the message has one of its own.
+            ("type".to_owned(), self.event_type.render(&TemplateContext::from(&*delivery)).unwrap_or_default()),
             ("time".to_owned(), iso_8601(delivery.created_at_us)),
         ]);
         attributes.extend(self.attributes.iter().cloned());
@@ -215,7 +216,7 @@ mod tests {
         assert_eq!(sent.payload, expected);
         assert!(sent.headers.is_empty());
         let template = Template::parse("{{ payload.total }}", Vocabulary::Address).unwrap();
-        assert_eq!(template.render(&TemplateContext::from(&sent)), "1.10");
+        assert_eq!(template.render(&TemplateContext::from(&sent)).unwrap(), "1.10");
     }
 
     #[test]

@@ -252,12 +252,14 @@ async fn addresses_and_keys_from_templates_on_mysql(kind: BrokerKind) {
             assert_eq!(keys, [format!("{name}.plain.1"), format!("{name}.routed.2"), format!("{name}.column")]);
         }
     }
-    // An address that is empty fails the attempt, and says so.
-    let empty = OutboxRow::new("column", 4).max_attempts(2);
-    let id = world.db.insert(empty).await;
-    let row = world.db.wait_outbox(&id, "dead").await;
-    assert_eq!(number(&row, "attempt"), 2);
-    assert!(text(&row, "last_error").starts_with("attempts:") && text(&row, "last_error").contains("empty"), "{row:#}");
+    // A missing value never becomes part of an address.
+    let without_line = OutboxRow::new("plain", 5).payload(r#"{"n":5,"to":{}}"#);
+    for (row, missing) in
+        [(OutboxRow::new("column", 4), "the column aggregate_type"), (without_line, "{{ payload.to.line }}")]
+    {
+        let row = world.db.wait_outbox(&world.db.insert(row).await, "dead").await;
+        assert_eq!(text(&row, "last_error"), format!("refused: the message has no value for {missing}"));
+    }
     // An unknown placeholder is refused before anything runs.
     let world = world.destination("template", addressed(&line, "{{ paylod.to }}", "{{ topic }}"));
     let folder = world.write_manifests(1, 2);

@@ -47,14 +47,7 @@ impl Checker<'_> {
 
     pub(crate) fn template(&self, path: &str, text: &str, vocabulary: Vocabulary) -> Option<Template> {
         match Template::parse(text, vocabulary) {
-            Ok(template) => {
-                if vocabulary == Vocabulary::RoutingKey
-                    && let Err(unknown) = Template::parse(text, Vocabulary::Address)
-                {
-                    self.warning(path, unknown.to_string());
-                }
-                Some(template)
-            }
+            Ok(template) => Some(template),
             Err(error) => {
                 self.error(path, error.to_string());
                 None

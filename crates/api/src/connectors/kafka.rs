@@ -128,7 +128,7 @@ fn check_key(checker: &Checker<'_>, template: &Template, format: KeyFormat) {
     // Each placeholder gets the shortest valid value.
     let value = if format == KeyFormat::Bytes { "AAAA" } else { "0" };
     let context = TemplateContext { topic: value, ..TemplateContext::default() };
-    if let Err(form) = format.encode(template.clone().with_default(value).render(&context)) {
+    if let Err(form) = format.encode(template.clone().with_default(value).render(&context).unwrap_or_default()) {
         checker.error("spec.kafka.keyTemplate", format!("must give {form}, because keyFormat is {format:?}"));
     }
 }

@@ -104,7 +104,7 @@ impl DestinationDefinition for RabbitMqDestination {
         let routing_key = checker.template(
             &format!("{at}.routingKey"),
             spec.routing_key.as_deref().unwrap_or("{{ topic }}"),
-            Vocabulary::RoutingKey,
+            Vocabulary::Address,
         );
         let properties = spec.properties.as_ref().map(|it| it.check(checker)).unwrap_or_default();
         let is_fixed = matches!(&exchange, Some(Address::Template(it)) if it.placeholders().next().is_none());

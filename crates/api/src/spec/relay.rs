@@ -168,7 +168,8 @@ pub struct RouteSpec {
     /// Template for the routing key or record key. It replaces that of the destination.
     #[schemars(length(max = 16384))]
     pub routing_key: Option<String>,
-    /// Value for placeholders of routingKey that are missing in the message. Default: empty.
+    /// Value for placeholders of routingKey that are missing in the message. Without it, such a message becomes a dead
+    /// letter.
     #[schemars(length(max = 255))]
     pub routing_key_missing_field_default: Option<String>,
 }

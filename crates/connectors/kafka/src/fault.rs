@@ -3,15 +3,15 @@
 //! [`KafkaFault`] says what happened. Only [`classify`] decides what that means. The README of this crate has the
 //! table.
 
-use queuebox_core::{Class, Fault, FaultCode, redact::redact};
+use queuebox_core::{Class, Fault, FaultCode, redact::redact, template::MissingValue};
 use rdkafka::{error::KafkaError, types::RDKafkaErrorCode};
 
 /// An error of the Kafka connector.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KafkaFault {
-    /// The template produced no topic.
-    #[error("the topic of this message is empty")]
-    EmptyTopic,
+    /// The message lacks a value of its address.
+    #[error("{0}")]
+    MissingValue(MissingValue),
     /// Kafka topics have 1 to 249 characters of `[a-zA-Z0-9._-]`.
     #[error("invalid Kafka topic {topic:?}: use 1 to 249 letters, digits, '.', '_' and '-'")]
     InvalidTopic {
@@ -141,7 +141,7 @@ fn summary(fault: &KafkaFault) -> Option<String> {
         F::TimedOut { waited_ms, .. } => format!("no acknowledgement within {waited_ms} ms"),
         F::Lost { reason, .. } => format!("no acknowledgement: {reason}"),
         F::TopicMissing { declared: true, .. } | F::NotAuthorized { declared: true, .. } => return None,
-        F::EmptyTopic | F::InvalidKey(_) | F::Closed => return None,
+        F::MissingValue(_) | F::InvalidKey(_) | F::Closed => return None,
         F::Login { .. } | F::Unreachable { .. } | F::Client { .. } | F::QueueFull { .. } => return None,
     })
 }
@@ -150,7 +150,7 @@ fn summary(fault: &KafkaFault) -> Option<String> {
 pub fn classify(fault: &KafkaFault) -> Fault {
     use KafkaFault as F;
     let (class, code) = match fault {
-        F::EmptyTopic => (Class::Transient, FaultCode::Other("empty_address")),
+        F::MissingValue(_) => (Class::Refused, FaultCode::Other("missing_value")),
         F::InvalidTopic { .. } => (Class::Transient, FaultCode::Other("invalid_topic")),
         F::InvalidKey(_) => (Class::Refused, FaultCode::Other("invalid_key")),
         F::TooLarge { .. } => (Class::Refused, FaultCode::Other("too_large")),

@@ -216,7 +216,7 @@ struct Message {
 }
 
 fn prepare(config: &DestinationConfig, delivery: &Delivery, message_id: Option<&str>) -> Result<Message, Error> {
-    let subject = config.settings.subject.render(&TemplateContext::from(delivery)).ok_or(Error::EmptySubject)?;
+    let subject = config.settings.subject.render(&TemplateContext::from(delivery)).map_err(Error::MissingValue)?;
     check_subject(&subject, &config.settings.subject)?;
     let (headers, header_bytes) = header_map(config, delivery, message_id)?;
     Ok(Message {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_connect::NoSession;
-use queuebox_core::{Class, Fault, FaultCode, redact::redact};
+use queuebox_core::{Class, Fault, FaultCode, redact::redact, template::MissingValue};
 
 use crate::permission::Denied;
 
@@ -52,9 +52,9 @@ pub enum Error {
         /// What happened.
         reason: String,
     },
-    /// The template produced no subject.
-    #[error("the subject of this message is empty")]
-    EmptySubject,
+    /// The message lacks a value of its address.
+    #[error("{0}")]
+    MissingValue(MissingValue),
     /// A value that NATS does not allow.
     #[error("NATS does not allow {what}: {reason}")]
     Uncarriable {
@@ -156,7 +156,9 @@ fn summary(error: &Error) -> Option<String> {
         }
         Error::Secret { .. } | Error::Servers(_) | Error::Tls(_) | Error::Unreachable { .. } => return None,
         Error::Login { .. } | Error::Consumer { .. } | Error::NoStream { is_fixed: true, .. } => return None,
-        Error::EmptySubject | Error::TooLarge { .. } | Error::Deaf | Error::NotSent(_) | Error::Stale => return None,
+        Error::MissingValue(_) | Error::TooLarge { .. } | Error::Deaf | Error::NotSent(_) | Error::Stale => {
+            return None;
+        }
     })
 }
 
@@ -172,7 +174,7 @@ pub fn classify(error: &Error) -> Fault {
         Error::Consumer { .. } => (Class::NotConnected, FaultCode::Other("consumer"), false),
         Error::Stale => return Fault::stale(),
         Error::NotSent(_) => (Class::NotConnected, FaultCode::Other("not_sent"), false),
-        Error::EmptySubject => (Class::Transient, FaultCode::Other("empty_address"), false),
+        Error::MissingValue(_) => (Class::Refused, FaultCode::Other("missing_value"), false),
         Error::NoStream { is_fixed: true, .. } => (Class::NotConnected, FaultCode::Other("no_stream"), false),
         Error::NoStream { is_fixed: false, .. } => (Class::Transient, FaultCode::Other("no_stream"), false),
         Error::NoLeader { .. } => (Class::Transient, FaultCode::Other("no_leader"), true),
@@ -210,7 +212,6 @@ mod tests {
             (Error::Login { peer: s(), user: s(), reason: s() }, Class::NotConnected, "login", false),
             (Error::Consumer { stream: s(), durable: s(), reason: s() }, Class::NotConnected, "consumer", false),
             (Error::NotSent(s()), Class::NotConnected, "not_sent", false),
-            (Error::EmptySubject, Class::Transient, "empty_address", false),
             (Error::NoStream { subject: s(), is_fixed: true }, Class::NotConnected, "no_stream", false),
             (Error::NoStream { subject: s(), is_fixed: false }, Class::Transient, "no_stream", false),
             (Error::Forbidden { subject: s(), reason: s() }, Class::Transient, "forbidden", false),

@@ -189,10 +189,9 @@ impl RabbitDestination {
 
     fn prepare(&self, delivery: &Delivery) -> Result<Message, Error> {
         let context = TemplateContext::from(delivery);
-        let default_exchange = || self.config.settings.exchange.fixed().map(str::to_owned);
-        let exchange =
-            self.config.settings.exchange.render(&context).or_else(default_exchange).ok_or(Error::EmptyExchange)?;
-        let routing_key = delivery.routing_key.as_deref().unwrap_or(&self.config.settings.routing_key).render(&context);
+        let exchange = self.config.settings.exchange.render(&context).map_err(Error::MissingValue)?;
+        let routing_key = delivery.routing_key.as_deref().unwrap_or(&self.config.settings.routing_key);
+        let routing_key = routing_key.render_key(&context).map_err(Error::MissingValue)?;
         let exchange = short("the exchange", &exchange)?;
         let routing_key = short("the routing key", &routing_key)?;
         let (headers, mut header_bytes) = header_table(&self.config, delivery)?;
@@ -255,7 +254,8 @@ impl Destination for RabbitDestination {
     fn part_of(&self, delivery: &Delivery) -> Option<String> {
         let routing_key = delivery.routing_key.as_deref().unwrap_or(&self.config.settings.routing_key);
         let context = TemplateContext::from(delivery);
-        Some(format!("{:?} {}", self.config.settings.exchange.render(&context), routing_key.render(&context)))
+        let exchange = self.config.settings.exchange.render(&context).ok();
+        Some(format!("{exchange:?} {}", routing_key.render_key(&context).unwrap_or_default()))
     }
 
     /// One round trip to the broker: declares the exchange, or opens a channel where its name differs from row to row.

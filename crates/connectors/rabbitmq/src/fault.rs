@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_connect::NoSession;
-use queuebox_core::{Class, Fault, FaultCode, amqp::Property, redact::redact};
+use queuebox_core::{Class, Fault, FaultCode, amqp::Property, redact::redact, template::MissingValue};
 
 /// Every error of this connector. Messages name the host and the object, never a credential.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -68,9 +68,9 @@ pub enum Error {
         /// What happened.
         reason: String,
     },
-    /// The template produced no exchange.
-    #[error("the exchange of this message is empty")]
-    EmptyExchange,
+    /// The message lacks a value of its address.
+    #[error("{0}")]
+    MissingValue(MissingValue),
     /// A template gave a value that this property cannot have.
     #[error("rabbitmq.properties.{}: {}", .0.as_str(), .0.requirement())]
     Property(Property),
@@ -174,7 +174,7 @@ fn summary(error: &Error) -> Option<String> {
         }
         Error::Secret { .. } | Error::Url(_) | Error::Tls(_) | Error::Unreachable { .. } => return None,
         Error::Login { .. } | Error::Blocked { .. } | Error::Exchange { declared: true, .. } => return None,
-        Error::Queue { .. } | Error::EmptyExchange | Error::Property(_) | Error::TooLarge { .. } => return None,
+        Error::Queue { .. } | Error::MissingValue(_) | Error::Property(_) | Error::TooLarge { .. } => return None,
         Error::NotSent(_) | Error::Stale => return None,
     })
 }
@@ -194,7 +194,7 @@ pub fn classify(error: &Error) -> Fault {
         Error::Queue { .. } => (Class::NotConnected, FaultCode::Other("queue"), false),
         Error::Stale => return Fault::stale(),
         Error::NotSent(_) => (Class::NotConnected, FaultCode::Other("not_sent"), false),
-        Error::EmptyExchange => (Class::Transient, FaultCode::Other("empty_address"), false),
+        Error::MissingValue(_) => (Class::Refused, FaultCode::Other("missing_value"), false),
         Error::Returned { .. } => (Class::Transient, FaultCode::Other("unroutable"), false),
         Error::Nacked { .. } => (Class::Transient, FaultCode::Other("nack"), true),
         Error::Rejected { .. } => (Class::Transient, FaultCode::Other("rejected"), false),
@@ -255,7 +255,6 @@ mod tests {
             ),
             (Error::Queue { queue: text("q"), reason: text("r") }, Class::NotConnected, "queue", false),
             (Error::NotSent(text("r")), Class::NotConnected, "not_sent", false),
-            (Error::EmptyExchange, Class::Transient, "empty_address", false),
             (
                 Error::Returned { code: 312, text: text("NO_ROUTE"), exchange: text("e"), routing_key: text("k") },
                 Class::Transient,

@@ -119,7 +119,6 @@ impl UrlTemplate {
                     }
                     target.extend(utf8_percent_encode(&value, VALUE));
                 }
-                Part::Missing => {}
             }
         }
         if target.len() > TARGET_BYTES_MAX {

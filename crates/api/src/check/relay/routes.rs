@@ -39,8 +39,11 @@ pub(super) fn routes(checker: &Checker<'_>, specs: &[RouteSpec]) -> Vec<Route> {
             }
         }
         let routing_key = spec.routing_key.as_ref().and_then(|text| {
-            let template = checker.template(&format!("{at}.routingKey"), text, Vocabulary::RoutingKey)?;
-            Some(template.with_default(spec.routing_key_missing_field_default.clone().unwrap_or_default()))
+            let template = checker.template(&format!("{at}.routingKey"), text, Vocabulary::Address)?;
+            Some(match &spec.routing_key_missing_field_default {
+                Some(default) => template.with_default(default),
+                None => template,
+            })
         });
         if spec.routing_key.is_none() && spec.routing_key_missing_field_default.is_some() {
             checker.warning(&format!("{at}.routingKeyMissingFieldDefault"), "has no effect without routingKey");

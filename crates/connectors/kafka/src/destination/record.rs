@@ -30,15 +30,13 @@ impl<'a> Record<'a> {
         let context = TemplateContext::from(delivery);
         let topic = match declared {
             Some(declared) => Cow::Borrowed(declared),
-            None => Cow::Owned(config.settings.topic.render(&context).ok_or(KafkaFault::EmptyTopic)?),
+            None => Cow::Owned(config.settings.topic.render(&context).map_err(KafkaFault::MissingValue)?),
         };
         if !is_topic(&topic) {
             return Err(KafkaFault::InvalidTopic { topic: topic.into_owned() });
         }
-        let key = match &delivery.routing_key {
-            Some(route) => route.render(&context),
-            None => config.settings.key.render(&context),
-        };
+        let key = delivery.routing_key.as_deref().unwrap_or(&config.settings.key);
+        let key = key.render_key(&context).map_err(KafkaFault::MissingValue)?;
         Ok(Self {
             topic,
             key: config.settings.key_format.encode(key).map_err(KafkaFault::InvalidKey)?,
@@ -170,16 +168,17 @@ mod tests {
         let mut message = delivery();
         assert_eq!(topic_of("t-{{ payload.region }}", &message).as_deref(), Ok("t-eu"));
         assert_eq!(key_of(&message).as_deref(), Some("k1"));
-        message.routing_key = Some(Arc::new(Template::parse("{{ payload.region }}", Vocabulary::RoutingKey).unwrap()));
+        message.routing_key = Some(Arc::new(Template::parse("{{ payload.region }}", Vocabulary::Address).unwrap()));
         assert_eq!(key_of(&message).as_deref(), Some("eu"));
-        message.routing_key = Some(Arc::new(Template::parse("{{ payload.none }}", Vocabulary::RoutingKey).unwrap()));
-        assert_eq!(key_of(&message), None);
+        message.routing_key = Some(Arc::new(Template::parse("{{ payload.none }}", Vocabulary::Address).unwrap()));
+        assert!(matches!(topic_of("orders", &message), Err(KafkaFault::MissingValue(_))));
+        assert_eq!(key_of(&Delivery { key: None, ..delivery() }), None);
     }
 
     #[test]
-    fn an_address_that_is_empty_or_no_topic_fails_the_attempt() {
+    fn an_address_must_be_a_whole_topic() {
         let message = delivery();
-        assert_eq!(topic_of("{{ payload.none }}", &message), Err(KafkaFault::EmptyTopic));
+        assert!(matches!(topic_of("orders.{{ payload.none }}", &message), Err(KafkaFault::MissingValue(_))));
         for bad in ["a b", "a/b", "..", &"x".repeat(250)] {
             assert!(matches!(topic_of(bad, &message), Err(KafkaFault::InvalidTopic { .. })), "{bad}");
         }

@@ -175,11 +175,11 @@ async fn a_declared_topic_that_is_made_again_is_used_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_that_is_empty_fails_the_attempt() {
+async fn an_address_with_a_missing_value_is_refused() {
     let world = world().await;
-    let kafka = KafkaDestination::new(destination(world.cluster(), "{{ payload.none }}", TIMEOUT));
+    let kafka = KafkaDestination::new(destination(world.cluster(), "orders.{{ payload.none }}", TIMEOUT));
     let fault = bounded("publish", kafka.publish(delivery(0))).await.expect_err("no address");
-    assert_eq!((fault.class, &*fault.code.name()), (Class::Transient, "empty_address"));
+    assert_eq!((fault.class, &*fault.code.name()), (Class::Refused, "missing_value"));
 }
 
 /// Contract 7.3: the route's routing key is the record key.
@@ -190,7 +190,7 @@ async fn the_routes_key_wins() {
     let topic = direct.new_topic(1, &[]).await;
     let kafka = KafkaDestination::new(destination(world.cluster(), &topic, TIMEOUT));
     let mut message = delivery(3);
-    message.routing_key = Some(Arc::new(Template::parse("n{{ payload.n }}", Vocabulary::RoutingKey).unwrap()));
+    message.routing_key = Some(Arc::new(Template::parse("n{{ payload.n }}", Vocabulary::Address).unwrap()));
     bounded("publish", kafka.publish(message)).await.unwrap();
     assert_eq!(direct.read(&topic).await[0].key.as_deref(), Some("n3"));
 }

@@ -27,7 +27,7 @@ fn destination(exchange: &str) -> RabbitDestination {
             ),
             exchange_type: ExchangeType::Topic,
             declare_exchange: true,
-            routing_key: Template::parse("{{ topic }}", Vocabulary::RoutingKey).expect("template"),
+            routing_key: Template::parse("{{ topic }}", Vocabulary::Address).expect("template"),
             delivery_mode: DeliveryMode::Persistent,
             timeout: Duration::from_secs(5),
             properties: Vec::new(),
@@ -85,14 +85,15 @@ fn properties_and_headers_are_those_of_the_contract() {
 }
 
 #[test]
-fn addresses_come_from_templates_and_empty_ones_fail_the_attempt() {
+fn addresses_come_from_templates_and_missing_values_are_refused() {
     let rendered = destination("{{ payload.a.b }}").prepare(&delivery()).expect("prepared");
     assert_eq!(rendered.exchange.as_str(), "12345678901234567890");
-    let route = Template::parse("route.{{ key }}", Vocabulary::RoutingKey).expect("template");
+    let route = Template::parse("route.{{ key }}", Vocabulary::Address).expect("template");
     let routed = Delivery { routing_key: Some(Arc::new(route)), ..delivery() };
     assert_eq!(destination("ex").prepare(&routed).expect("prepared").routing_key.as_str(), "route.k");
-    let empty = destination("{{ aggregateType }}").prepare(&delivery()).err().expect("empty");
-    assert_eq!(classify(&empty).class, Class::Transient);
+    for (exchange, row) in [("ex.{{ aggregateType }}", delivery()), ("ex", Delivery { key: None, ..routed })] {
+        assert_eq!(classify(&destination(exchange).prepare(&row).err().expect("missing")).class, Class::Refused);
+    }
 }
 
 #[test]

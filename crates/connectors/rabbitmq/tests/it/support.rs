@@ -55,7 +55,7 @@ pub fn destination(url: &str) -> DestinationConfig {
             exchange: Address::Template(Template::parse("ex", Vocabulary::Address).unwrap()),
             exchange_type: ExchangeType::Topic,
             declare_exchange: true,
-            routing_key: Template::parse("{{ topic }}", Vocabulary::RoutingKey).unwrap(),
+            routing_key: Template::parse("{{ topic }}", Vocabulary::Address).unwrap(),
             delivery_mode: DeliveryMode::Persistent,
             timeout: Duration::from_secs(10),
             properties: Vec::new(),

@@ -361,9 +361,10 @@ fn stored_topic(config: &SourceConfig, event_type: Option<&str>) -> Option<Strin
     fits.then_some(topic)
 }
 
-/// A source's template, rendered and trimmed.
+/// A source's template, rendered and trimmed. Its topic is no address, and a route can take one that lacks the event type.
 pub(crate) fn render_topic(template: &Template, source: &str, event_type: Option<&str>) -> String {
-    template.render(&TemplateContext { source, event_type, ..TemplateContext::default() }).trim().to_owned()
+    let context = TemplateContext { source, event_type: event_type.or(Some("")), ..TemplateContext::default() };
+    template.render_complete(&context).unwrap_or_default().trim().to_owned()
 }
 
 /// A body that cannot be stored as it is (contract 6.4).
