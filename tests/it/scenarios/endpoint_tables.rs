@@ -8,7 +8,7 @@ use crate::support::{Db, Kind, PATIENCE, World};
 const TENANT: &str = "0198D1B2-7C3E-7A10-8F4D-2B6A9C1E5D70";
 const BINARY: (&str, &str) = ("BINARY(16)", "x'0198d1b27c3e7a108f4d2b6a9c1e5d70'");
 const UUID: (&str, &str) = ("UUID", "'0198d1b2-7c3e-7a10-8f4d-2b6a9c1e5d70'");
-const JSON: (&str, &str) = ("JSON", r#"'["order.paid", "*"]'"#);
+const JSON: (&str, &str) = ("JSON", r#"'["other", "*"]'"#);
 
 /// `key` and `topics` are each a type and a value.
 async fn is_read(world: World, key: (&str, &str), topics: (&str, &str)) {
@@ -29,7 +29,6 @@ async fn is_read(world: World, key: (&str, &str), topics: (&str, &str)) {
     assert_eq!(numbers_at(&world, "1"), [0, 7]);
     wait_count(&world, "outbox WHERE last_error LIKE 'no_tenant:%UUID'", 1).await;
     wait_count(&world, &format!("outbox WHERE destination = 'customers/{}'", TENANT.to_lowercase()), 2).await;
-    assert!(world.command(&["doctor"]).await.1.contains("** means all"));
     world.receiver.answer_next([testkit::Answer::status(410)]);
     world.db.insert(message(TENANT, 21)).await;
     wait_count(&world, "hooks WHERE disabled_at IS NOT NULL", 1).await;

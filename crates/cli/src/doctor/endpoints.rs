@@ -60,9 +60,6 @@ async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault
                 Topics::Ambiguous(_) => format!(
                     "the topics of an endpoint in {table} look like a number or a list without commas; use an array of strings"
                 ),
-                Topics::Matching(patterns) if patterns.iter().any(|it| it.as_str() == "*") => format!(
-                    "an endpoint in {table} subscribes to *, which matches only topics without a dot; ** means all topics"
-                ),
                 _ => continue,
             };
             ids_by_warning.entry(warning).or_default().push(endpoint.id);

@@ -166,7 +166,10 @@ impl Topics {
     }
 
     fn of<'a>(texts: impl Iterator<Item = &'a str>) -> Self {
-        let patterns: Result<_, _> = texts.map(str::trim).filter(|text| !text.is_empty()).map(Pattern::parse).collect();
+        // Tables of endpoints follow the convention of Stripe and GitHub, where a lone `*` means all events.
+        let texts =
+            texts.map(str::trim).filter(|text| !text.is_empty()).map(|text| if text == "*" { "**" } else { text });
+        let patterns: Result<_, _> = texts.map(Pattern::parse).collect();
         patterns.map_or_else(|error| Self::Invalid(format!("have an invalid pattern: {error}")), Self::Matching)
     }
 
@@ -405,7 +408,10 @@ mod tests {
             let topics = Topics::parse(Some(column));
             assert_eq!(["a.b", "c.d", "e"].map(|topic| topics.may_include(topic)), [true, true, false]);
         }
-        for column in ["", "[]", "*"] {
+        for column in ["*", "c, *", r#"["*"]"#] {
+            assert_eq!(Topics::parse(Some(column)).includes("a.b"), Ok(true), "{column}");
+        }
+        for column in ["", "[]", "*.c"] {
             assert!(!Topics::parse(Some(column)).may_include("a.b"), "{column}");
         }
         for column in ["{a,b}", r#"{"a": true}"#, "[1]", "['a']", "null", "---\n- a", r#"a:1:{i:0;s:1:"a";}"#] {
