@@ -1,4 +1,4 @@
-//! A broker Source with an aggregate id keeps the order of its broker, with any number of workers.
+//! A broker Source keeps the order of its broker, with any number of workers.
 
 use std::{ops::Range, time::Duration};
 
@@ -30,6 +30,22 @@ pub(super) async fn stored_in_order(world: &World, count: i64) {
         world.db.rows("SELECT idempotency_key FROM inbox ORDER BY aggregate_id, scheduled_at, created_at, id").await;
     let stored: Vec<i64> = rows.iter().map(|row| text(row, "idempotency_key").parse().unwrap()).collect();
     assert!(stored.is_sorted_by_key(|id| (id % 3, *id)), "{stored:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_workers_keep_the_order_of_aggregates_from_the_default_header() {
+    for kind in [BrokerKind::Nats, BrokerKind::RabbitMq] {
+        let line = Broker::shared(kind).await.line().await;
+        let world = World::on(Kind::Postgres).await.source("events", line.as_source());
+        let world = world.source("events", json!({ "consumption": "pull" }));
+        world.start().await.process.wait_output(READS, PATIENCE).await;
+        world.start().await.process.wait_output(WAITS, PATIENCE).await;
+        let message =
+            |id: i64| Message::new(json!({ "id": id }).to_string()).header("x-aggregate-id", &(id % 3).to_string());
+        line.publish(&Vec::from_iter((0..300).map(message))).await;
+        stored_in_order(&world, 300).await;
+        world.finish().await;
+    }
 }
 
 /// The reader hangs with messages that the broker has sent to it. Its successor then stops in the middle of a backlog.

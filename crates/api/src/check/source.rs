@@ -6,7 +6,7 @@ use queuebox_core::{
     filter::{Filter, Rule, Test},
     message::Consumption,
     pattern::Pattern,
-    settings::{IntakeSettings, KeyFallback, PayloadFormat, Readers},
+    settings::{IntakeSettings, KeyFallback, PayloadFormat},
     template::{Placeholder, Template, Vocabulary},
 };
 
@@ -155,16 +155,6 @@ impl<'s> Attributes<'s> {
         let default = if self.uses_broker_id { KeyFallback::Position } else { KeyFallback::Digest };
         self.settings.key_fallback = given.unwrap_or(default);
         self.settings.withholds_equal_bodies = given == Some(KeyFallback::Digest);
-    }
-
-    /// One worker reads a Source whose manifest says where the aggregate id is.
-    pub fn default_readers(&self, headers: Option<&AttributeHeadersSpec>) -> Readers {
-        let is_in_body = !self.aggregate_id.paths.is_empty() || self.aggregate_id.expression.is_some();
-        if is_in_body || headers.is_some_and(|headers| headers.aggregate_id.is_some()) {
-            Readers::One
-        } else {
-            Readers::All
-        }
     }
 
     /// Reads the attributes from headers under their own or new names, and demands that the manifest names the key.

@@ -150,8 +150,8 @@ pub struct NatsSourceSpec {
     /// Largest number of unacknowledged messages. Default 100.
     #[schemars(range(min = 1, max = 100_000))]
     pub batch_size: Option<u32>,
-    /// One lets one worker at a time read, which keeps the order of the broker. All lets all workers read. Default One
-    /// with aggregateIdPath, aggregateIdExpression or attributeHeaders.aggregateId, otherwise All.
+    /// One lets one worker at a time read, which keeps the order of the broker. All lets all workers read, in any
+    /// order. Default One.
     pub readers: Option<Readers>,
     /// User name.
     #[schemars(length(min = 1))]
@@ -224,7 +224,7 @@ impl SourceDefinition for NatsSource {
                 durable: spec.durable.clone(),
                 filter_subject: spec.filter_subject.clone(),
                 ack_wait: spec.ack_wait.map_or(Duration::from_secs(30), |wait| wait.0),
-                readers: spec.readers.unwrap_or(source.default_readers(spec.attribute_headers.as_ref())),
+                readers: spec.readers.unwrap_or(Readers::One),
                 batch_size: spec.batch_size.unwrap_or(100) as usize,
             },
         })

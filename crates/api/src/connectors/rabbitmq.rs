@@ -165,8 +165,8 @@ pub struct RabbitMqSourceSpec {
     /// Largest number of unacknowledged messages. Default 10.
     #[schemars(range(min = 1, max = 65535))]
     pub prefetch_count: Option<u32>,
-    /// One lets one worker at a time read, which keeps the order of the broker. All lets all workers read. Default One
-    /// with aggregateIdPath, aggregateIdExpression or attributeHeaders.aggregateId, otherwise All.
+    /// One lets one worker at a time read, which keeps the order of the broker. All lets all workers read, in any
+    /// order. Default One.
     pub readers: Option<Readers>,
     /// Creates the queue as a durable one if it does not exist. Default false.
     pub declare_queue: Option<bool>,
@@ -217,7 +217,7 @@ impl SourceDefinition for RabbitMqSource {
             connection: ConnectionSettings { tls, ..login? },
             settings: SourceSettings {
                 queue: spec.queue_name.clone(),
-                readers: spec.readers.unwrap_or(source.default_readers(spec.attribute_headers.as_ref())),
+                readers: spec.readers.unwrap_or(Readers::One),
                 prefetch: spec.prefetch_count.and_then(|count| u16::try_from(count).ok()).unwrap_or(10),
                 declare_queue: spec.declare_queue.unwrap_or(false),
                 is_stream: spec.stream.unwrap_or(false),
