@@ -26,10 +26,19 @@ impl Flow {
     }
 
     /// For how long a breaker has held all messages of a group. Endpoints have rules of their own for their retries.
-    pub fn outage_of(&self, group: usize, now: Instant) -> Option<Duration> {
+    pub(super) fn outage_of(&self, group: usize, now: Instant) -> Option<Duration> {
         let group = Some(&self.groups[group]).filter(|it| !it.is_part() && self.grouping != Grouping::Separate)?;
         let since = [&self.scope.breaker, &group.scope.breaker].into_iter().filter_map(Breaker::opened_at).min()?;
         Some(now - since)
+    }
+
+    /// Whether a failure is part of an outage, and so uses no attempt. While the destination accepts nothing, it may last
+    /// for any time. A group that fails while others succeed may only have bad messages, which must become dead letters.
+    pub fn spares_attempts(&self, group: usize, max_attempts: i32, now: Instant) -> bool {
+        let is_short = |lasted: Duration| lasted < self.config.settings.schedule.total(max_attempts);
+        let is_total = |lasted: Duration| self.history.has_only_failed_for(lasted, now);
+        // A message that allows only one attempt must not be repeated.
+        max_attempts > 1 && self.outage_of(group, now).is_some_and(|lasted| is_total(lasted) || is_short(lasted))
     }
 
     pub fn set_consensus(&mut self, new: Consensus, now: Instant) {

@@ -221,6 +221,10 @@ impl History {
         }
     }
 
+    pub fn has_only_failed_for(&self, duration: Duration, now: Instant) -> bool {
+        self.failing.is_some_and(|(_, since)| now - since >= duration)
+    }
+
     /// Takes a success of any worker.
     pub fn end_streak(&mut self) {
         self.failing = None;

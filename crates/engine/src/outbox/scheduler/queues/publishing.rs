@@ -86,10 +86,9 @@ impl Queues {
                 }
                 Err(Failure::Attempt(fault)) => {
                     let max_attempts = published.max_attempts.unwrap_or(self.config.outbox.max_attempts);
-                    // Messages that only look like an outage must still become dead letters in the end.
-                    let is_short = |lasted| lasted < outlet.config.settings.schedule.total(max_attempts);
-                    let is_outage = fault.is_outage
-                        || (fault.class != Class::Refused && outlet.flow.outage_of(group, now).is_some_and(is_short));
+                    let is_spared =
+                        fault.class != Class::Refused && outlet.flow.spares_attempts(group, max_attempts, now);
+                    let is_outage = fault.is_outage || is_spared;
                     if fault.class != Class::NotConnected && (!is_outage || attempt == 0) {
                         message.failed_attempt = Some(failed_attempt(fault, took, &outlet.config));
                     }

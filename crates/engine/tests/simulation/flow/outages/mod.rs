@@ -155,6 +155,23 @@ fn judge_outage(seed: u64) -> Result<(), String> {
     judge().map_err(|broken| format!("{broken}: {outage:?}, {setup:?}"))
 }
 
+/// All back-offs of a message together take about an hour.
+fn outage_of_ninety_minutes_makes_no_dead_letter(tier: Tier) {
+    let fleets: &[_] = match tier {
+        Tier::Quick => &[(1, 1, false)],
+        Tier::Thorough => &[(2, 1, true), (2, 3, true)],
+        Tier::Full => &[(6, 1, false)],
+    };
+    for &(workers, tenants, has_group_by) in fleets {
+        let drawn = Setup::draw(&mut StdRng::seed_from_u64(1));
+        let setup =
+            Setup { workers, tenants, status: 503, settings: Settings { has_group_by, ..drawn.settings }, ..drawn };
+        let outage = Outage { length: 90 * 60 * SECOND, keys: 12, backlog: 36, tick: None, has_rolling_update: false };
+        let cost = run_outage(setup, outage).unwrap();
+        assert!(cost.recovery <= 15 * SECOND, "{cost:?}");
+    }
+}
+
 /// The bad message comes alone, or next to healthy ones, or during an outage that ends after a minute.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn judge_bad_message(seed: u64) -> Result<(), String> {
@@ -208,4 +225,5 @@ in_tiers!(
     all: healthy_tenth_of_a_backlog_arrives_within_a_minute,
     outage_ends_for_all_workers,
     one_bad_message_follows_its_schedule,
+    outage_of_ninety_minutes_makes_no_dead_letter,
 );
