@@ -199,11 +199,22 @@ async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Marku
                 @if asked.table == Scope::Inbox { li { "A sender that repeats one of them is not recognized any more." } }
             } @else {
                 @if let Some(cause) = cause { li.warning { "The cause is still there. " (prose(&cause.message())) "." } }
-                li { "Each starts again with all of its attempts, under the same id." }
+                li { "Each starts again with all of its attempts." }
+                li { (id_after_replay(asked.table)) }
                 @if asked.table == Scope::Inbox { li { "A refused webhook passes its Source again instead, and gets a new id." } }
                 @if found.keys > 0 { li { "They have " (count(found.keys, "key")) ". Later messages of " @if found.keys == 1 { "this key" } @else { "these keys" } " may have been delivered already; these arrive after them." } }
             }
             @if asked.fields.get("limit").and_then(Value::as_u64) == Some(found.matched) { li { "These are the oldest " (number(found.matched)) ". Repeat it for the rest." } }
+        }
+    }
+}
+
+/// Says whether the other side can recognize a replayed message as a repeat.
+pub(super) fn id_after_replay(table: Scope) -> &'static str {
+    match table {
+        Scope::Outbox => "Receivers get a message of the outbox under the same id. A scheduled one waits for its time.",
+        Scope::Inbox => {
+            "Handlers get a received message under the same id. Receivers get a forwarded one under a new id."
         }
     }
 }

@@ -11,7 +11,7 @@ use queuebox_core::ports::Scope;
 use super::{
     access::Visitor,
     confirmation,
-    edit::{Fields, Message, Shared, find},
+    edit::{Fields, Message, Shared, find, is_scheduled},
     format::short,
     guard::check_form,
     page::{Page, Problem, Section, message_path, name},
@@ -27,9 +27,13 @@ pub(super) fn actions(visitor: &Visitor, table: Scope, entry: &Entry) -> Markup 
     html! {
         @if rows().any(is_unfinished) {
             div.actions {
-                form method="post" action={ (path) "/try-now" } {
-                    input type="hidden" name="token" value=(visitor.form_token);
-                    button.primary type="submit" { "Try now" }
+                @if rows().any(is_scheduled) {
+                    a.button href=(super::ticked::try_now_path(rows().filter(|row| is_scheduled(row)))) { "Send early…" }
+                } @else {
+                    form method="post" action={ (path) "/try-now" } {
+                        input type="hidden" name="token" value=(visitor.form_token);
+                        button.primary type="submit" { "Try now" }
+                    }
                 }
                 @if rows().any(is_retrying) { a.button href={ (path) "/correct" } { "Correct…" } }
                 a.button href={ (path) "/give-up" } { "Give up…" }

@@ -22,7 +22,7 @@ use super::{
     guard::check_form,
     list::{self, Rows},
     page::{Page, Problem, Section},
-    repair::{Asked, replayed_webhooks, rows_of, value},
+    repair::{Asked, id_after_replay, replayed_webhooks, rows_of, value},
 };
 use crate::replay::{self, Caller, Decision, Identity, Listed, RequestError, Verb, is_unfinished};
 
@@ -48,7 +48,7 @@ static ACTIONS: [Action; 4] = [
         verb: Some(Verb::Replay),
         words: ("Send", " again"),
         done: "sent again",
-        consequence: "Each starts again under the same id, even if it was delivered. It may arrive after later messages of its key.",
+        consequence: "Each starts again, even if it was delivered. It may arrive after later messages of its key.",
         applies_to: |row| !is_unfinished(row) && !row.is_erased() && !row.is_copied(),
     },
     Action {
@@ -94,6 +94,11 @@ pub(super) fn form(rows: &Rows<'_>, table: &Markup) -> Markup {
     }
 }
 
+/// The page that asks before these rows of the outbox leave early.
+pub(super) fn try_now_path<'a>(rows: impl Iterator<Item = &'a HistoryRow>) -> String {
+    rows.fold(format!("{PATH}?verb=try-now"), |path, row| format!("{path}&outbox={}", row.id))
+}
+
 fn action(pairs: &Pairs) -> Result<&'static Action, Problem> {
     ACTIONS
         .iter()
@@ -130,7 +135,14 @@ pub(super) async fn preview(
         @else if rows.is_empty() { h1 { @if ticked == 0 { "No message is ticked" } @else { "None of them can be " (action.done) } } }
         @else {
             h1 { (command) "?" }
-            ul.consequences { li { (action.consequence) } }
+            ul.consequences {
+                li { (action.consequence) }
+                @if action.verb == Some(Verb::Replay) {
+                    @for table in [Scope::Outbox, Scope::Inbox] {
+                        @if rows.iter().any(|(of, _)| *of == table) { li { (id_after_replay(table)) } }
+                    }
+                }
+            }
             form.confirm method="post" action=(PATH) {
                 input type="hidden" name="token" value=(visitor.form_token);
                 input type="hidden" name="verb" value=(action.name);

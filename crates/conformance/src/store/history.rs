@@ -308,6 +308,16 @@ pub async fn requeue_moves_finished_rows_only<H: StoreHarness>() {
     assert!(w.store.requeue(Scope::Outbox, &[Uuid::new_v4()], &[State::Dead]).await.unwrap().is_empty());
 }
 
+/// A cancelled row that was scheduled waits for its time again. One that waited for a retry is due at once.
+pub async fn requeue_keeps_a_scheduled_time<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let cancelled = |attempt| in_state(State::Dead).with("attempt", attempt).with("scheduled_at", w.h.now_plus(DAY_US));
+    let all = w.insert_all(["0", "3"].map(cancelled)).await;
+    assert_eq!(w.store.requeue(Scope::Outbox, &all, &[State::Dead]).await.unwrap().len(), 2);
+    assert!(w.row(all[0]).await.due_in_us > DAY_US - MINUTE_US);
+    assert!(w.row(all[1]).await.due_in_us <= 0);
+}
+
 /// conformance 66: a parent that was expanded is never moved; its children are.
 pub async fn requeue_spares_expanded_parents<H: StoreHarness>() {
     let w = World::<H>::start().await;

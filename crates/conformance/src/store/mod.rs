@@ -351,6 +351,7 @@ macro_rules! store_tests {
             an_entry_is_whole
             an_entry_omits_what_is_too_large
             requeue_moves_finished_rows_only
+            requeue_keeps_a_scheduled_time
             requeue_spares_expanded_parents
             finished_rows_are_expanded_once
             inbox_requeue

@@ -12,8 +12,12 @@ use crate::portable::{Portable, Statement, Value, in_dialect};
 /// For the outbox row `o`.
 pub(super) const HAS_NO_CHILD: &str = "NOT EXISTS (SELECT 1 FROM {outbox} c {by_parent} WHERE c.{o.parent_id} = o.{o.id} AND c.{o.parent_id} IS NOT NULL)";
 
+/// A row that was never tried keeps a time in the future, which its application chose. That comes first, because MySQL
+/// assigns from left to right.
 const OUTBOX_PENDING: &str = "
-       {o.state} = {word pending}, {o.attempt} = 0, {o.crashes} = 0, {o.scheduled_at} = {clock}, {o.updated_at} = {clock},
+       {o.scheduled_at} = CASE WHEN o.{o.attempt} = 0 AND o.{o.crashes} = 0 AND o.{o.scheduled_at} > {soon}
+                               THEN o.{o.scheduled_at} ELSE {clock} END,
+       {o.state} = {word pending}, {o.attempt} = 0, {o.crashes} = 0, {o.updated_at} = {clock},
        {o.last_error} = NULL, {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL";
 
 /// All rows get the same `scheduled_at`, so that `created_at` decides their order.
