@@ -262,7 +262,7 @@ async fn takeover_names_the_rights_that_it_needs_in_another_schema_on_postgres()
     let shop = Managed::with_login("relay").await.change(|world| world.relay(json!({ "database": database })));
     shop.create_role("relay").await;
     shop.run("admin", "CREATE SCHEMA cap CREATE TABLE published (topic text, payload text)").await;
-    let takeover = ["takeover", "--sent", "none"];
+    let takeover = ["takeover", "--sent", "none", "--any-order"];
     let (is_ok, _, refusal) = shop.world.command(&takeover).await;
     assert!(!is_ok && refusal.contains("as its owner: "), "{refusal}");
     shop.run("admin", refusal.split_once("as its owner: ").unwrap().1).await;

@@ -38,6 +38,10 @@ pub struct Options {
     /// The header that has the key of each message, if the table has no column for it.
     #[arg(long, value_name = "HEADER")]
     key_header: Option<String>,
+
+    /// Deliver the messages in any order, if the table has no column for their key.
+    #[arg(long, conflicts_with_all = ["key", "key_header"])]
+    any_order: bool,
 }
 
 fn condition(rows: &str) -> Result<String, String> {
@@ -63,6 +67,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         topic: options.topic.clone(),
         key: options.key.clone(),
         key_header: options.key_header.clone(),
+        allows_any_order: options.any_order,
         forwards: forwards(&loaded.relay),
     };
     let script = store.takeover(&takeover).await;

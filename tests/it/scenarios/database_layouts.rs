@@ -188,7 +188,7 @@ async fn doctor_warns_of_many_partitions(kind: Kind) {
     let part = |n| format!("; CREATE TABLE part_{n} PARTITION OF outbox FOR VALUES WITH (MODULUS 17, REMAINDER {n})");
     let parts = if kind == Kind::Mysql { " PARTITIONS 17".to_owned() } else { (0..17).map(part).collect() };
     world.db.execute(&format!("{table}{parts}")).await;
-    world.db.execute(&world.printed(&["takeover", "--sent", "all"]).await).await;
+    world.db.execute(&world.printed(&["takeover", "--sent", "all", "--any-order"]).await).await;
     world.migrate().await;
     let (_, said, _) = world.command(&["doctor"]).await;
     assert!(said.contains("has 17 partitions") && !said.contains("pending migrations"), "{said}");
@@ -253,7 +253,7 @@ async fn local_times_are_named_with_their_conversion(kind: Kind) {
     db.execute(&format!("CREATE TABLE mail (topic VARCHAR(255), payload JSON, due {time} NOT NULL DEFAULT now())"))
         .await;
     db.execute(&format!("INSERT INTO mail VALUES ('now', '1', {})", db.in_seconds(5 * 3600))).await;
-    let (_, script, log) = world.command(&["takeover", "--sent", "none"]).await;
+    let (_, script, log) = world.command(&["takeover", "--sent", "none", "--any-order"]).await;
     assert!(log.contains("not on UTC"), "{log}");
     db.execute(&script).await;
     let worker = world.start().await;

@@ -22,13 +22,19 @@ async fn command(world: &World, words: &[&str]) -> Result<String, String> {
     if status.success() { Ok(out) } else { Err(log) }
 }
 
-/// Runs the script of `queuebox takeover`, and returns it or the refusal.
+/// Runs the script of `queuebox takeover`, and returns it or the refusal. A table without a key gives up its order.
 async fn take_over(world: &World) -> Result<String, String> {
     take_over_with(world, &[]).await
 }
 
 async fn take_over_with(world: &World, options: &[&str]) -> Result<String, String> {
-    let script = command(world, &[&["takeover", "--sent", "none"], options].concat()).await?;
+    let takeover = [&["takeover", "--sent", "none"], options].concat();
+    let script = match command(world, &takeover).await {
+        Err(refusal) if refusal.contains("--any-order") => {
+            command(world, &[&takeover[..], &["--any-order"]].concat()).await?
+        }
+        printed => printed?,
+    };
     world.db.execute(&script).await;
     Ok(script)
 }

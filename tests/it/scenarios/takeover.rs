@@ -66,11 +66,11 @@ async fn takeover_says_what_will_be_sent(kind: Kind) {
     assert!(said("published_at < created_at").await.contains("warning: --sent matches no row"));
 
     for invalid in ["publishedAt IS NOT NULL", "published_at IS NOT", "state = 'sent'"] {
-        let (is_ok, script, log) = world.command(&["takeover", "--sent", invalid]).await;
+        let (is_ok, script, log) = world.command(&["takeover", "--sent", invalid, "--any-order"]).await;
         assert!(!is_ok && script.is_empty() && log.contains("cannot evaluate --sent"), "{log}");
     }
-    let (_, _, log) = world.command(&["takeover", "--sent", PUBLISHED]).await;
-    assert!(log.contains("warning: the table has no key") && log.contains("--key all"), "{log}");
+    let (is_ok, script, log) = world.command(&["takeover", "--sent", PUBLISHED]).await;
+    assert!(!is_ok && script.is_empty() && log.contains("--key all") && log.contains("--any-order"), "{log}");
 }
 
 async fn a_table_runs_in_order_and_is_given_back_as_documented(kind: Kind) {
@@ -113,7 +113,7 @@ async fn a_table_runs_in_order_and_is_given_back_as_documented(kind: Kind) {
 
 async fn rows_that_a_wrong_condition_has_marked_can_be_replayed(kind: Kind) {
     let world = with_old_relay(kind).await;
-    world.db.execute(&world.printed(&["takeover", "--sent", "seq <= 22"]).await).await;
+    world.db.execute(&world.printed(&["takeover", "--sent", "seq <= 22", "--any-order"]).await).await;
     let (is_ok, _, log) = world.command(&["takeover", "--sent", PUBLISHED]).await;
     assert!(
         is_ok && log.contains("19 rows that don't match --sent") && log.contains("replay --state sent --id"),
@@ -162,7 +162,7 @@ on_every_database!(
 
 async fn a_script_gives_up_behind_an_open_transaction(kind: Kind) {
     let world = with_old_relay(kind).await;
-    let script = world.printed(&["takeover", "--sent", PUBLISHED]).await;
+    let script = world.printed(&["takeover", "--sent", PUBLISHED, "--any-order"]).await;
     let mut reader = world.db.begin().await;
     reader.execute("SELECT 1 FROM events").await;
     let session = world.db.again().await;
@@ -183,7 +183,7 @@ async fn a_script_that_runs_on_after_an_error_is_not_accepted(kind: Kind) {
     };
     let world = with_old_relay(kind).await;
     let db = &world.db;
-    let print = async || world.printed(&["takeover", "--sent", PUBLISHED]).await;
+    let print = async || world.printed(&["takeover", "--sent", PUBLISHED, "--any-order"]).await;
     for refusal in refusals {
         db.execute(&format!("CREATE TRIGGER guard BEFORE UPDATE ON events FOR EACH ROW BEGIN {refusal}; END")).await;
         let errors = db.execute_past_errors(&print().await).await;
@@ -210,7 +210,7 @@ on_databases!(a_script_that_runs_on_after_an_error_is_not_accepted: on_sqlite = 
 async fn a_table_in_use_ignores_no_option(kind: Kind) {
     let world = with_old_relay(kind).await;
     world.db.execute("ALTER TABLE events DROP COLUMN topic").await;
-    let first = ["takeover", "--sent", PUBLISHED, "--topic", "t"];
+    let first = ["takeover", "--sent", PUBLISHED, "--topic", "t", "--any-order"];
     world.db.execute(&world.printed(&first).await).await;
     let refuses = async |world: &World, option: &str| {
         let (is_ok, script, log) = world.command(&["takeover", "--sent", "none", option, "all"]).await;
@@ -230,7 +230,7 @@ async fn a_table_in_use_ignores_no_option(kind: Kind) {
         refuses(&world, option).await;
     }
     assert_eq!(world.printed(&first).await, "");
-    let (_, _, log) = world.command(&["takeover", "--sent", "none", "--order-by", "created_at"]).await;
+    let (_, _, log) = world.command(&["takeover", "--sent", "none", "--order-by", "created_at", "--any-order"]).await;
     assert!(log.contains("warning: --order-by has no effect"), "{log}");
 }
 
@@ -240,7 +240,7 @@ async fn a_sequence_with_a_constant_default_is_refused(kind: Kind) {
     let world = with_old_relay(kind).await;
     world.db.execute("ALTER TABLE events ADD place INT NOT NULL DEFAULT 1").await;
     let world = world.relay(json!({ "database": { "columnMapping": { "outbox": { "sequence": "place" } } } }));
-    let (is_ok, _, log) = world.command(&["takeover", "--sent", PUBLISHED]).await;
+    let (is_ok, _, log) = world.command(&["takeover", "--sent", PUBLISHED, "--any-order"]).await;
     assert!(!is_ok && log.contains("sequence: queuebox_sequence"), "{log}");
 }
 
@@ -268,7 +268,7 @@ on_postgres!(takeover_warns_of_rows_that_a_policy_hides);
 
 async fn takeover_says_what_orders_the_waiting_rows(kind: Kind) {
     let said = async |world: &World| world.command(&["takeover", "--sent", "done = 1", "--key", "all"]).await.2;
-    let (_, _, log) = with_old_relay(kind).await.command(&["takeover", "--sent", PUBLISHED]).await;
+    let (_, _, log) = with_old_relay(kind).await.command(&["takeover", "--sent", PUBLISHED, "--any-order"]).await;
     assert!(log.contains("note: waiting rows are ordered by seq\n"), "{log}");
 
     let mapping = json!({ "outbox": { "createdAt": "queuebox_created_at" } });
@@ -357,7 +357,7 @@ print([name for name in sys.argv[1:] if include_object(None, name, 'table', True
 async fn each_command_names_a_takeover_that_is_half_done_on_mysql() {
     let world = World::on(Kind::Mysql).await;
     world.db.execute("CREATE TABLE outbox (topic TEXT, payload TEXT)").await;
-    let script = world.printed(&["takeover", "--sent", "all"]).await;
+    let script = world.printed(&["takeover", "--sent", "all", "--any-order"]).await;
     world.db.execute(script.split_once("-- Workers accept the table").unwrap().0).await;
     for command in ["run", "migrate", "doctor"] {
         let (is_ok, out, log) = world.command(&[command]).await;

@@ -321,7 +321,7 @@ async fn only_the_owner_needs_rights_on_an_outbox_that_was_taken_over_on_postgre
          CREATE ROLE {role}; CREATE SCHEMA shop AUTHORIZATION {role} CREATE TABLE users (id int PRIMARY KEY)"
     ))
     .await;
-    world.psql(&world.printed(&["takeover", "--sent", "all"]).await).await.unwrap();
+    world.psql(&world.printed(&["takeover", "--sent", "all", "--any-order"]).await).await.unwrap();
     let arguments = ["trigger", "shop.users", "--columns", "id"];
     assert!(world.command(&arguments).await.2.contains("no value for outbox column \"tenant\""));
     db.execute("ALTER TABLE events ALTER tenant DROP NOT NULL").await;

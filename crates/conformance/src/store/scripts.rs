@@ -140,6 +140,8 @@ impl Transcript {
         }
         let plain = Takeover { sent: "payload IS NULL".into(), ..Takeover::default() };
         let with_options = Takeover { topic: Some("orders".into()), key_header: Some("x-key".into()), ..plain.clone() };
+        let allows_any_order = store.takeover(&plain).await.is_err_and(|fault| fault.detail.contains("--any-order"));
+        let plain = Takeover { allows_any_order, ..plain };
         let script = match store.takeover(&plain).await {
             Ok(script) => Ok(script),
             Err(fault) => store.takeover(&with_options).await.map_err(|_| fault),

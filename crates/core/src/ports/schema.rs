@@ -137,6 +137,8 @@ pub struct Takeover {
     pub key: Option<String>,
     /// The header that has the key, for a table without such a column.
     pub key_header: Option<String>,
+    /// The messages of a table without a key may be delivered in any order.
+    pub allows_any_order: bool,
     /// The Relay forwards received messages, so the table must hold their topics and keys.
     pub forwards: bool,
 }

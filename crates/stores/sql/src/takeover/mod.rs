@@ -89,11 +89,27 @@ pub fn demand_message(
     let taken = ["destination", "parent_id"].into_iter().filter(|column| has_column(column) && !is_in_use(&has_column));
     let taken =
         taken.map(|column| unusable(names, "outbox", column, "has values of your application", "it for routing"));
-    let wrong: Vec<String> = lacking.chain(taken).collect();
+    let wrong: Vec<String> = lacking.chain(taken).chain(unchosen_order(takeover, names, &has_column)).collect();
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
 }
 
 /// The values of `--topic`, `--key` and `--key-header` stand in statements, so they may have nothing that needs escaping.
+/// Messages without a key have no order, so users must choose between that and one order for all.
+fn unchosen_order(takeover: &Takeover, names: &Names, has_column: impl Fn(&str) -> bool) -> Option<String> {
+    let (table, name) = (names.outbox(), names.outbox_column("key"));
+    let gets_key = takeover.key.is_some() || takeover.key_header.is_some() || name != "key";
+    match (has_column("key"), takeover.allows_any_order) {
+        (true, true) if !is_in_use(&has_column) => Some(format!(
+            "--any-order: table {table:?} has a column {name:?}, which gives the order; remove the option"
+        )),
+        (false, false) if !gets_key => Some(format!(
+            "table {table:?} has no key, so choose the order of its messages: set database.columnMapping.outbox.key to \
+             the column within which order matters, keep one order for all with --key all, or give it up with --any-order"
+        )),
+        _ => None,
+    }
+}
+
 fn demand_options(takeover: &Takeover, names: &Names, has_column: impl Fn(&str) -> bool) -> Result<(), String> {
     for (option, value, column) in [
         ("--topic", &takeover.topic, "topic"),

@@ -78,14 +78,8 @@ impl Script {
         }
     }
 
-    /// Warns if messages will not arrive in the order that the user may expect.
+    /// Warns if `--order-by` has no effect.
     pub fn check_order(&mut self, names: &Names, takeover: &Takeover, has_column: impl Fn(&str) -> bool) {
-        if !has_column("key") && takeover.key.is_none() && takeover.key_header.is_none() {
-            self.warn(
-                "the table has no key, so its messages arrive in any order; set database.columnMapping.outbox.key to \
-                 the column within which order matters, or keep one order for all rows with --key all",
-            );
-        }
         let sequence = names.outbox_column("sequence");
         if has_column("sequence") && takeover.order_by.as_ref().is_some_and(|name| !name.eq_ignore_ascii_case(sequence))
         {

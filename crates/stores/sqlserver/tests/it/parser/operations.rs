@@ -220,6 +220,7 @@ pub async fn printed_scripts(store: &SqlServerStore) -> Vec<String> {
     let plain = Takeover { sent: "1 = 1".into(), ..Takeover::default() };
     let with_options = Takeover { topic: Some("t".into()), key_header: Some("key".into()), ..plain.clone() };
     scripts.extend(store.takeover(&plain).await);
+    scripts.extend(store.takeover(&Takeover { allows_any_order: true, ..plain }).await);
     scripts.extend(store.takeover(&with_options).await);
     scripts.extend(store.takeover(&Takeover { key: Some("all".into()), key_header: None, ..with_options }).await);
     scripts.extend(store.migration_statements(MigrateOptions::default()).await.map(as_script).unwrap_or_default());
