@@ -48,6 +48,7 @@ impl Reading<'_> {
         http.entry("port").or_insert(port);
         // The original QueueBox listens on all addresses, and its file has no field for that.
         http.insert("address".to_owned(), json!("0.0.0.0"));
+        http.entry("managementAddress").or_insert(json!("0.0.0.0"));
         self.add(Kind::Relay, RELAY_NAME, relay);
         for (key, value) in root {
             if same(key, "destinations") {
