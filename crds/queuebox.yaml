@@ -998,9 +998,8 @@ spec:
                           Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
                           A worker refuses to start if another of them can. This grants no right.
                         items:
-                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          maxLength: 63
                           type: string
-                          maxLength: 2048
                         maxItems: 5
                         type: array
                       awsIam:
@@ -1435,9 +1434,8 @@ spec:
                           Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
                           A worker refuses to start if another of them can. This grants no right.
                         items:
-                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          maxLength: 63
                           type: string
-                          maxLength: 2048
                         maxItems: 5
                         type: array
                       awsIam:
@@ -1870,9 +1868,8 @@ spec:
                           Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
                           A worker refuses to start if another of them can. This grants no right.
                         items:
-                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          maxLength: 63
                           type: string
-                          maxLength: 2048
                         maxItems: 5
                         type: array
                       awsIam:
@@ -3784,7 +3781,9 @@ spec:
                       maxLength: 16384
                       type: string
                     routingKeyMissingFieldDefault:
-                      description: "Value for placeholders of routingKey that are missing in the message. Default: empty."
+                      description: |-
+                        Value for placeholders of routingKey that are missing in the message. Without it, such a message becomes a dead
+                        letter.
                       maxLength: 255
                       type: string
                     topics:
@@ -9286,8 +9285,8 @@ spec:
                     type: object
                   readers:
                     description: |-
-                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read. Default One
-                      with aggregateIdPath, aggregateIdExpression or attributeHeaders.aggregateId, otherwise All.
+                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read, in any
+                      order. Default One.
                     enum:
                     - One
                     - All
@@ -9631,8 +9630,8 @@ spec:
                     type: string
                   readers:
                     description: |-
-                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read. Default One
-                      with aggregateIdPath, aggregateIdExpression or attributeHeaders.aggregateId, otherwise All.
+                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read, in any
+                      order. Default One.
                     enum:
                     - One
                     - All

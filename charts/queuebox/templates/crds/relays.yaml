@@ -1002,9 +1002,8 @@ spec:
                           Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
                           A worker refuses to start if another of them can. This grants no right.
                         items:
-                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          maxLength: 63
                           type: string
-                          maxLength: 2048
                         maxItems: 5
                         type: array
                       awsIam:
@@ -1439,9 +1438,8 @@ spec:
                           Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
                           A worker refuses to start if another of them can. This grants no right.
                         items:
-                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          maxLength: 63
                           type: string
-                          maxLength: 2048
                         maxItems: 5
                         type: array
                       awsIam:
@@ -1874,9 +1872,8 @@ spec:
                           Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
                           A worker refuses to start if another of them can. This grants no right.
                         items:
-                          pattern: ^(public|anon|anonymous|web_anon|authenticated)$
+                          maxLength: 63
                           type: string
-                          maxLength: 2048
                         maxItems: 5
                         type: array
                       awsIam:
@@ -3788,7 +3785,9 @@ spec:
                       maxLength: 16384
                       type: string
                     routingKeyMissingFieldDefault:
-                      description: "Value for placeholders of routingKey that are missing in the message. Default: empty."
+                      description: |-
+                        Value for placeholders of routingKey that are missing in the message. Without it, such a message becomes a dead
+                        letter.
                       maxLength: 255
                       type: string
                     topics:

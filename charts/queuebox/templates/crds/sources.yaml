@@ -2284,8 +2284,8 @@ spec:
                     type: object
                   readers:
                     description: |-
-                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read. Default One
-                      with aggregateIdPath, aggregateIdExpression or attributeHeaders.aggregateId, otherwise All.
+                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read, in any
+                      order. Default One.
                     enum:
                     - One
                     - All
@@ -2629,8 +2629,8 @@ spec:
                     type: string
                   readers:
                     description: |-
-                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read. Default One
-                      with aggregateIdPath, aggregateIdExpression or attributeHeaders.aggregateId, otherwise All.
+                      One lets one worker at a time read, which keeps the order of the broker. All lets all workers read, in any
+                      order. Default One.
                     enum:
                     - One
                     - All

@@ -119,7 +119,7 @@ pub struct ServerSpec {
     pub schema: Option<String>,
     /// Only for postgres: anonymous roles that may use the tables, of public, anon, anonymous, web_anon and authenticated.
     /// A worker refuses to start if another of them can. This grants no right.
-    #[schemars(length(max = 5), inner(regex(pattern = "^(public|anon|anonymous|web_anon|authenticated)$")))]
+    #[schemars(length(max = 5), inner(length(max = 63)))]
     pub allowed_anonymous_roles: Option<Vec<String>>,
     /// Encryption of the connection.
     pub tls: Option<DatabaseTlsSpec>,
