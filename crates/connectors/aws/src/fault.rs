@@ -39,11 +39,13 @@ pub(crate) enum Kind {
 pub(crate) struct Error {
     pub kind: Kind,
     reason: String,
+    /// The error code of the service, which quotes no message.
+    code: Option<String>,
 }
 
 impl Error {
     pub fn new(kind: Kind, reason: impl Into<String>) -> Self {
-        Self { kind, reason: reason.into() }
+        Self { kind, reason: reason.into(), code: None }
     }
 
     /// From the error code of a response or an entry. `otherwise` is for codes that are not known here.
@@ -74,10 +76,11 @@ impl Error {
             _ => otherwise,
         };
         // After a wrong signature AWS repeats the request, with its session token, in further lines.
-        match message.and_then(|message| message.lines().next()) {
-            Some(message) => Self::new(kind, format!("{message} ({code})")),
-            None => Self::new(kind, code),
-        }
+        let reason = match message.and_then(|message| message.lines().next()) {
+            Some(message) => format!("{message} ({code})"),
+            None => code.to_owned(),
+        };
+        Self { kind, reason, code: Some(code.to_owned()) }
     }
 
     fn of_request<E: ProvideErrorMetadata + StdError + 'static>(error: &SdkError<E, HttpResponse>) -> Self {
@@ -131,7 +134,8 @@ impl Error {
         };
         let mut fault = Fault::new(class, code, redact(&format!("{target} {what}: {}", self.reason)));
         if self.may_blame_a_message() {
-            fault = fault.summarized(format!("{target} {what}"));
+            let code = self.code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
+            fault = fault.summarized(format!("{target} {what}{code}"));
         }
         fault.is_outage = class == Class::Ambiguous;
         if matches!(class, Class::Transient | Class::Ambiguous) {

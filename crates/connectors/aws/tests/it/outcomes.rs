@@ -64,7 +64,8 @@ async fn throttling_expired_credentials_and_outages_cost_no_attempt() {
         let fault = destination.publish(delivery(0)).await.unwrap_err();
         assert_eq!(fault.class, class, "{fault}");
         assert!(fault.detail.starts_with("SQS queue \"orders.fifo\""), "{fault}");
-        assert!(fault.detail.ends_with(&format!("the reason ({code})")), "{fault}");
+        assert!(fault.detail.ends_with(&format!("({code})")), "{fault}");
+        assert!(fault.whole().ends_with(&format!("the reason ({code})")), "{fault}");
     }
 }
 

@@ -76,7 +76,7 @@ async fn an_exchange_from_a_template_is_missing_for_its_own_rows_only() {
             Ok(()) => assert_eq!(row.topic, "good"),
             Err(fault) => {
                 assert_eq!((row.topic.as_str(), fault.class), ("bad", Class::Transient), "{fault}");
-                assert!(fault.detail.contains("\"bad\""), "{fault}");
+                assert!(fault.whole().contains("\"bad\""), "{fault}");
             }
         }
     }
