@@ -461,6 +461,9 @@ mod tests {
                     Some("integer") => assert!(has("minimum") && has("maximum"), "{kind} {path}"),
                     Some("array") => assert!(has("maxItems") && has("items"), "{kind} {path}"),
                     Some("object") if has("additionalProperties") => assert!(has("maxProperties"), "{kind} {path}"),
+                    Some("object") if has("maxProperties") && !has("properties") => {
+                        assert_eq!(schema["maxProperties"], 0)
+                    }
                     Some("object") => assert!(has("properties") || is_open, "{kind} {path}"),
                     Some("boolean") => {}
                     None => assert!(is_open || has("x-kubernetes-int-or-string"), "{kind} {path}: {schema:?}"),

@@ -734,6 +734,7 @@ spec:
                         - verifyTokenFrom
                       none:
                         description: "No authentication: everyone who reaches the port can send messages. Write none: {}."
+                        maxProperties: 0
                         type: object
                       paddle:
                         description: Signatures of Paddle Billing, in the header `Paddle-Signature`.

@@ -114,6 +114,9 @@ fn object(checker: &Checker<'_>, path: &str, schema: &Value, value: &Value) -> O
     if let Some(inner) = schema.get("additionalProperties") {
         return Some(map(checker, path, schema, inner, members));
     }
+    if schema["maxProperties"] == 0 && !members.is_empty() {
+        checker.error_with_hint(path, "must have no fields", "write {}");
+    }
     let Some(properties) = schema.get("properties").and_then(Value::as_object) else { return Some(value.clone()) };
     let mut out = Map::new();
     for (name, member) in members {

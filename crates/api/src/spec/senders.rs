@@ -49,7 +49,7 @@ pub struct SourceAuthSpec {
 
 /// No authentication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(extend("properties" = {}))]
+#[schemars(extend("maxProperties" = 0))]
 pub struct NoAuthSpec {}
 
 /// The user name and password that a sender must present.

@@ -106,3 +106,9 @@ fn max_silence_is_at_least_a_minute() {
     assert_eq!(report("", &["http: {path: /a}, maxSilence: 59s"]).problems[0].path, "spec.maxSilence");
     assert!(report("", &["http: {path: /a}, maxSilence: 1m"]).problems.is_empty());
 }
+
+#[test]
+fn a_field_in_no_auth_is_not_ignored() {
+    let problems = report("", &["http: {path: /a, auth: {none: {bearer: {}}}}"]).problems;
+    assert_eq!(Vec::from_iter(problems.iter().map(|it| it.path.as_str())), ["spec.http.auth.none"]);
+}

@@ -7,9 +7,10 @@ use queuebox_core::{
     tables::{Column, INBOX, OUTBOX, Role, Table, camel_case},
 };
 
-use queuebox_core::settings::auth::{GoogleToken, OutboundAuth};
-
-use queuebox_core::ports::schema::ANONYMOUS_ROLES;
+use queuebox_core::{
+    ports::schema::ANONYMOUS_ROLES,
+    settings::auth::{GoogleToken, OutboundAuth},
+};
 
 use super::{SECOND, duration};
 use crate::{
