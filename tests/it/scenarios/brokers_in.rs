@@ -184,6 +184,7 @@ const REFUSE: &str = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql 
                       CREATE TRIGGER refuse BEFORE INSERT ON inbox FOR EACH ROW EXECUTE FUNCTION refuse()";
 const ALLOW: &str = "DROP TRIGGER refuse ON inbox";
 
+/// With `readers: All`. One reader keeps such messages instead, for their order.
 mod nats_negative_acknowledges_a_failed_store {
     use super::*;
 
@@ -198,7 +199,7 @@ mod nats_negative_acknowledges_a_failed_store {
         // Only a negative acknowledgement can bring a message back before ten minutes are over.
         let world = quiet(Kind::Postgres, &line)
             .await
-            .source("events", json!({ "nats": { "ackWait": "10m" } }))
+            .source("events", json!({ "nats": { "ackWait": "10m", "readers": "All" } }))
             .relay(json!({ "inbox": { "storeRetryWindow": "0s" } }));
         let worker = world.start().await;
         refuse_rows(&world).await;
@@ -226,7 +227,7 @@ mod nats_negative_acknowledges_a_failed_store {
         let line = broker.line().await;
         let world = quiet(Kind::Postgres, &line)
             .await
-            .source("events", json!({ "nats": { "ackWait": "10m" } }))
+            .source("events", json!({ "nats": { "ackWait": "10m", "readers": "All" } }))
             .relay(json!({ "inbox": { "storeRetryWindow": "0s" } }));
         let worker = world.start().await;
         worker.wait_component(component(BrokerKind::Nats), "up").await;
