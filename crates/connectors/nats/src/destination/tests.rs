@@ -81,7 +81,7 @@ fn headers_are_those_of_the_contract_and_counted_as_written() {
 }
 
 #[test]
-fn what_nats_cannot_carry_is_refused_and_an_empty_subject_fails_the_attempt() {
+fn what_nats_cannot_carry_and_a_missing_value_are_refused() {
     for topic in ["a b", "a..b", ".a", "a.", "a.*", ">", "a\nb"] {
         let row = Delivery { topic: topic.to_owned(), ..delivery() };
         let error = prepare(&config("{{ topic }}"), &row, None).err().expect(topic);
@@ -102,7 +102,7 @@ fn what_nats_cannot_carry_is_refused_and_an_empty_subject_fails_the_attempt() {
         assert_eq!(classify(&error).class, Class::Refused, "{error}");
     }
     let empty = prepare(&config("{{ aggregateType }}"), &delivery(), None).err().expect("empty");
-    assert_eq!(classify(&empty).class, Class::Transient);
+    assert_eq!(classify(&empty).class, Class::Refused);
 }
 
 #[tokio::test]
