@@ -103,7 +103,12 @@ async fn objects_of_earlier_crds_survive_an_upgrade() {
         "bootstrapServers": "kafka.example:9095", "topic": "orders", "securityProtocol": "SASL_SSL",
         "saslMechanism": "PLAIN", "saslUsername": "relay", "saslPasswordFrom": secret,
     }});
-    team.apply(&[team.secret("one"), receiver, custom("Destination", "kafka", kafka), team.source(), relay]).await;
+    // These CRDs have no `auth.none`.
+    let (mut secrets, mut source) = (team.secret("one"), team.source());
+    secrets["stringData"]["token"] = json!(super::prober::TOKEN);
+    source["spec"]["http"]["auth"] =
+        json!({"bearer": {"tokenFrom": {"secretKeyRef": {"name": "shop-db", "key": "token"}}}});
+    team.apply(&[secrets, receiver, custom("Destination", "kafka", kafka), source, relay]).await;
     let status = json!({"status": {"pending": "-", "dead": "12"}}).to_string();
     let patch = ["patch", "-n", namespace, "relay/shop", "--subresource=status", "--type=merge", "-p", &status];
     node.kubectl(&patch).await;
@@ -142,6 +147,7 @@ async fn remove_from_configuration(team: &Team, lines: &[&str]) {
             text.lines().filter(|line| !lines.contains(&line.trim().replace('"', "").as_str())).collect();
         assert_eq!(kept.len() + lines.len(), text.lines().count(), "{text}");
         map["data"]["manifests.yaml"] = json!(kept.join("\n"));
+        crate::support::merge(&mut map, json!({"apiVersion": "v1", "kind": "ConfigMap"}));
         // It is immutable.
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, map.to_string()).unwrap();
