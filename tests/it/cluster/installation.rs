@@ -186,9 +186,12 @@ async fn a_relay_that_an_upgrade_refuses_keeps_its_workers_and_names_the_lines_t
     node.release(SYSTEM, &next, &["--force-conflicts"]).await;
 
     let relay = node.wait_condition(namespace, "relay/shop", "Stalled", "True").await;
-    let summary = relay["status"]["summary"].as_str().unwrap();
-    for advice in [r#"add "idempotencyKeyPath: $.id""#, r#"add "keepRefused: true""#] {
-        assert!(summary.contains(advice), "{summary}");
+    let conditions = relay["status"]["conditions"].as_array().unwrap();
+    let stalled = conditions.iter().find(|it| it["type"] == "Stalled").unwrap()["message"].as_str().unwrap();
+    for (source, advice) in [("orders", r#"add "idempotencyKeyPath: $.id""#), ("cards", r#"add "keepRefused: true""#)] {
+        assert!(stalled.contains(advice), "{stalled}");
+        let advises = |it: &Value| it["status"]["summary"].as_str().is_some_and(|summary| summary.contains(advice));
+        node.wait_object(namespace, &format!("source/{source}"), advises).await;
     }
     prober.delivered(200).await;
     assert_eq!(pod_ids(&team).await, before);

@@ -34,7 +34,7 @@ async fn every_kind_of_object_goes_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_destination_that_is_still_referred_to_may_go_and_its_relay_goes_on() {
+async fn a_destination_that_is_still_referred_to_may_go_and_its_messages_wait() {
     let world = World::new().await;
     world.shop().await;
     let operator = world.operator().await;
@@ -45,7 +45,12 @@ async fn a_destination_that_is_still_referred_to_may_go_and_its_relay_goes_on() 
     assert_eq!(condition(&relay, "ResolvedRefs").unwrap()["status"], "False");
     operator.reconciled(3).await;
     let after = world.get("deployments", "shop-relay").await.unwrap();
-    assert_eq!(before["spec"]["template"], after["spec"]["template"], "the last good state goes on");
+    let is_paused_in = async |deployment: &serde_json::Value| {
+        let config = deployment["spec"]["template"]["metadata"]["labels"]["queuebox.io/config"].as_str().unwrap();
+        let map = world.get("configmaps", &format!("shop-relay-{config}")).await.unwrap();
+        map["data"]["manifests.yaml"].as_str().unwrap().replace(['"', ' '], "").contains("paused:true")
+    };
+    assert!(!is_paused_in(&before).await && is_paused_in(&after).await, "the new workers must send it nothing");
 }
 
 #[tokio::test(flavor = "multi_thread")]
