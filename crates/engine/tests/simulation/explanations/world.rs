@@ -215,6 +215,7 @@ impl Destination for Receiver {
         .await;
         let response = |class, status| {
             Fault::new(class, FaultCode::Http(status), format!("HTTP {status}: no such sku"))
+                .summarized(format!("HTTP {status}"))
                 .with_signal(Signal::of_status(status))
         };
         match self.trouble() {

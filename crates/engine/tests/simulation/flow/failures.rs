@@ -55,12 +55,16 @@ async fn retries_take_turns_to_be_probed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn bad_messages_that_look_like_an_outage_become_dead_letters() {
-    let relay = Relay::start(1, |east| east.settings.schedule.max = 20 * SECOND, |_| status(500)).await;
-    relay.insert("all", 3);
-    sleep(200 * SECOND).await;
+async fn bad_messages_that_look_like_an_outage_become_dead_letters_once_others_succeed() {
+    let relay = Relay::start(1, |east| east.settings.schedule.max = 20 * SECOND, failing_for_broken(status(500))).await;
+    relay.insert("broken", 3);
+    sleep(600 * SECOND).await;
     assert!(relay.database.lock().rows.values().all(|row| row.attempt <= 4));
-    sleep(400 * SECOND).await;
+    assert_eq!(relay.count(State::Dead), 0);
+    for _ in 0..400 {
+        relay.insert("healthy", 1);
+        sleep(SECOND).await;
+    }
     assert_eq!(relay.count(State::Dead), 3);
 }
 
