@@ -8,6 +8,7 @@
 //! - Order per key: one record of a key is in flight, or with `batch` one [run](runs). Below that, the idempotent
 //!   producer keeps the order in which it received the records, also over its own retries.
 //! - A key changes its producer only while it is not [in doubt](doubts), so that Kafka refuses late requests.
+//!   Every connection ends with [a reset](sockets), so that the kernel sends nothing late.
 //! - Nothing here blocks the runtime: every blocking call of the library runs on a separate thread.
 //!
 //! ```text
@@ -30,6 +31,7 @@ mod receipt;
 mod record;
 mod run_producer;
 mod runs;
+mod sockets;
 mod watch;
 
 use std::{sync::Arc, time::Duration};

@@ -11,7 +11,7 @@ use rdkafka::{
     producer::{BaseProducer, Producer, PurgeConfig},
 };
 
-use super::producer::Reports;
+use super::{producer::Reports, sockets::resetting_producer};
 
 /// Reports don't wait for the end of a call. Only the connections of a dropped producer do.
 const POLL: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ pub(super) struct PolledProducer(Arc<BaseProducer<Reports>>);
 impl PolledProducer {
     /// Blocks while the library starts its threads.
     pub fn start(config: &ClientConfig, reports: Reports) -> KafkaResult<Self> {
-        let producer: Arc<BaseProducer<Reports>> = Arc::new(config.create_with_context(reports)?);
+        let producer = Arc::new(resetting_producer(config, reports)?);
         let polled = Arc::downgrade(&producer);
         let thread = std::thread::Builder::new().name("kafka-reports".into()).spawn(move || {
             while let Some(producer) = polled.upgrade() {

@@ -244,6 +244,9 @@ impl Producers {
             // moment.
             .set("topic.metadata.propagation.max.ms", (timeout_ms / 2).min(5_000).to_string())
             .set("topic.metadata.refresh.interval.ms", "60000")
+            // Azure drops a connection in silence after four idle minutes. The library allows for that only if it has its
+            // brokers from the start.
+            .set("connections.max.idle.ms", "230000")
             // The topic's limit counts, not one of ours.
             .set("message.max.bytes", "1000000000")
             // Measured on a busy machine: 0 costs half the throughput in requests, 5 (the default) only adds latency.

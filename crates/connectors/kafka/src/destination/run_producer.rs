@@ -11,7 +11,7 @@
 //! sequence numbers of the discarded ones. If the broker misses those, the library raises its epoch.
 //!
 //! A stopped producer fences nothing. The library cannot hand its id to another one without a transactional id, which
-//! needs an ACL of its own, and its Rust binding gives no access to the sockets.
+//! needs an ACL of its own. Its connections are [reset](super::sockets), so only a proxy can still have a request.
 
 use std::{
     sync::{

@@ -13,6 +13,7 @@ mod passwords;
 mod poll_interval_exceeded;
 mod rare_responses;
 mod rebalances;
+mod resets;
 mod runs;
 mod slow_broker;
 mod source;
