@@ -163,6 +163,7 @@ mod tests {
             created_at_us: 1_790_000_000_123_456,
             scheduled_at: 0,
             routing_key: None,
+            lane: 0,
             time_left: Duration::from_secs(30),
             freshness: None,
         };

@@ -163,6 +163,7 @@ async fn fill(connector: Arc<dyn Destination>, count: u64, keys: u64) -> anyhow:
                 created_at_us: 0,
                 scheduled_at: 0,
                 routing_key: None,
+                lane: 0,
                 time_left: Duration::from_secs(60),
                 freshness: None,
             };

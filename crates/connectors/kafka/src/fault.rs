@@ -223,6 +223,12 @@ impl Undelivered {
         self.assigned && (is_silent || lacks_replicas || lacks_leader)
     }
 
+    /// Its request may still be on its way.
+    pub(crate) fn got_no_response(self) -> bool {
+        self.doubts_the_connection()
+            || matches!(self.code, RDKafkaErrorCode::RequestTimedOut | RDKafkaErrorCode::PurgeInflight)
+    }
+
     /// The broker may have gone without reporting it.
     pub(crate) fn doubts_the_connection(self) -> bool {
         matches!(

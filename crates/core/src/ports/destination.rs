@@ -7,7 +7,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::endpoints::Endpoint;
-use crate::{Fault, message::Format, tables::Attributes, template::Template};
+use crate::{Fault, Lane, LaneSet, message::Format, tables::Attributes, template::Template};
 
 /// One message on its way out. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -19,6 +19,8 @@ pub struct Delivery {
     pub topic: String,
     /// The row's key, never empty.
     pub key: Option<String>,
+    /// The lane of the row.
+    pub lane: Lane,
     /// Further columns of the outbox, such as `aggregate_type`.
     pub attributes: Attributes,
     /// The body, after the transforms.
@@ -166,6 +168,12 @@ pub trait Destination: Send + Sync + 'static {
     /// only while a part has an outage.
     fn part_of(&self, _delivery: &Delivery) -> Option<String> {
         None
+    }
+
+    /// The lanes with a key whose failed request may still arrive, until a later success of that key prevents it. Another
+    /// worker's success would not, so these lanes should stay with this one.
+    fn lanes_in_doubt(&self) -> LaneSet {
+        LaneSet::EMPTY
     }
 
     /// Is the server reachable, with everything that the manifest names (exchange, topic, stream)? Connects if need be. HTTP answers

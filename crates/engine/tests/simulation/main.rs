@@ -9,6 +9,7 @@
 mod bad_days;
 mod batches;
 mod database;
+mod doubts;
 mod endpoints;
 mod explanations;
 mod faults;

@@ -167,6 +167,7 @@ mod tests {
             created_at_us: 0,
             scheduled_at: 0,
             routing_key: None,
+            lane: 0,
             time_left: Duration::from_secs(30),
             freshness: None,
         }

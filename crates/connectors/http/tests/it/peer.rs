@@ -150,6 +150,7 @@ pub fn delivery() -> Delivery {
         created_at_us: 0,
         scheduled_at: 0,
         routing_key: None,
+        lane: 0,
         time_left: Duration::from_secs(60),
         freshness: None,
     }

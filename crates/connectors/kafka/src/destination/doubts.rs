@@ -6,38 +6,63 @@
 //! another producer fences nothing, so the late request would be stored after it.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap, hash_map::Entry},
     hash::{DefaultHasher, Hash, Hasher},
+    time::{Duration, Instant},
 };
 
 use parking_lot::RwLock;
+use queuebox_core::{Lane, LaneSet};
 
 use super::record::Record;
 use crate::fault::Undelivered;
 
 /// A key stays in doubt if its lane moves to another worker, so the number needs a bound.
 const KEYS_MAX: usize = 400_000;
+/// A key may never have another message. It keeps its lane from moving for no longer than a network holds a request.
+const LATE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// The first failure of each key in doubt, by a hash of topic and key.
 #[derive(Default)]
-pub(super) struct Doubts(RwLock<HashMap<u64, Undelivered>>);
+pub(super) struct Doubts(RwLock<Failures>);
+
+#[derive(Default)]
+struct Failures {
+    /// The first failure of each key in doubt and its lane, by a hash of topic and key.
+    keys: HashMap<u64, (Undelivered, Lane)>,
+    lanes: BTreeMap<Lane, LaneInDoubt>,
+}
+
+#[derive(Default)]
+struct LaneInDoubt {
+    keys: usize,
+    /// When a record of the lane last got no response.
+    unanswered_at: Option<Instant>,
+}
 
 impl Doubts {
     pub fn add(&self, record: &Record<'_>, failed: Undelivered) {
         let Some(key) = key_of(record) else { return };
-        let mut keys = self.0.write();
-        if keys.len() >= KEYS_MAX {
+        let mut failures = self.0.write();
+        if failures.keys.len() >= KEYS_MAX {
             tracing::warn!(
-                keys = keys.len(),
+                keys = failures.keys.len(),
                 "too many Kafka keys have failed; their late requests are no longer fenced"
             );
-            keys.clear();
+            *failures = Failures::default();
         }
-        keys.entry(key).or_insert(failed);
+        let Failures { keys, lanes } = &mut *failures;
+        let lane = lanes.entry(record.lane).or_default();
+        if let Entry::Vacant(new) = keys.entry(key) {
+            new.insert((failed, record.lane));
+            lane.keys += 1;
+        }
+        if failed.got_no_response() {
+            lane.unanswered_at = Some(Instant::now());
+        }
     }
 
     pub fn has(&self, record: &Record<'_>) -> bool {
-        let keys = self.0.read();
+        let keys = &self.0.read().keys;
         !keys.is_empty() && key_of(record).is_some_and(|key| keys.contains_key(&key))
     }
 
@@ -50,14 +75,24 @@ impl Doubts {
         let was_in_doubt = self.has(record);
         let stored = sending.await?;
         if was_in_doubt && let Some(key) = key_of(record) {
-            self.0.write().remove(&key);
+            let mut failures = self.0.write();
+            if let Some((_, lane)) = failures.keys.remove(&key) {
+                failures.lanes.entry(lane).and_modify(|lane| lane.keys -= 1);
+            }
         }
         Ok(stored)
     }
 
+    /// The lanes of which a request may still arrive.
+    pub fn lanes(&self) -> LaneSet {
+        let is_open =
+            |lane: &LaneInDoubt| lane.keys > 0 && lane.unanswered_at.is_some_and(|at| at.elapsed() < LATE_MAX);
+        self.0.read().lanes.iter().filter(|(_, lane)| is_open(lane)).map(|(lane, _)| *lane).collect()
+    }
+
     /// Counts the keys whose record got no response in time.
     pub fn timed_out(&self) -> usize {
-        self.0.read().values().filter(|failed| failed.given_up).count()
+        self.0.read().keys.values().filter(|(failed, _)| failed.given_up).count()
     }
 }
 

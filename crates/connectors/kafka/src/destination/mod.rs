@@ -40,7 +40,7 @@ use async_trait::async_trait;
 use parking_lot::RwLock;
 use queuebox_connect::locate_outage;
 use queuebox_core::{
-    Fault,
+    Fault, LaneSet,
     ports::{Delivery, Destination, destination::Outgoing, endpoints::Endpoint},
 };
 use rdkafka::types::RDKafkaErrorCode;
@@ -358,6 +358,10 @@ impl Destination for KafkaDestination {
             record.topic,
             self.partitions.of(&record, self.config.settings.partitioner).map(|it| it.id)
         ))
+    }
+
+    fn lanes_in_doubt(&self) -> LaneSet {
+        self.current().map_or(LaneSet::EMPTY, |it| it.doubts.lanes().union(it.runs.lanes_in_doubt()))
     }
 
     async fn probe(&self) -> Result<(), Fault> {

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use queuebox_core::{headers, message::Format, ports::Delivery, standard_headers::Protocol, template::TemplateContext};
+use queuebox_core::{
+    Lane, headers, message::Format, ports::Delivery, standard_headers::Protocol, template::TemplateContext,
+};
 use rdkafka::message::{Header, OwnedHeaders};
 
 use crate::{config::DestinationConfig, fault::KafkaFault};
@@ -15,6 +17,7 @@ const OVERHEAD_BYTES: u64 = 61 + 21;
 pub(super) struct Record<'a> {
     pub topic: Cow<'a, str>,
     pub key: Option<Vec<u8>>,
+    pub lane: Lane,
     /// `None` is a tombstone.
     pub payload: Option<&'a [u8]>,
     headers: Vec<(&'a str, Cow<'a, str>)>,
@@ -40,6 +43,7 @@ impl<'a> Record<'a> {
         Ok(Self {
             topic,
             key: config.settings.key_format.encode(key).map_err(KafkaFault::InvalidKey)?,
+            lane: delivery.lane,
             payload: (delivery.format != Format::Absent).then_some(&delivery.payload),
             headers: headers_of(config, delivery),
         })
@@ -132,6 +136,7 @@ mod tests {
             created_at_us: 0,
             scheduled_at: 0,
             routing_key: None,
+            lane: 0,
             time_left: Duration::from_secs(30),
             freshness: None,
         }

@@ -22,6 +22,7 @@ use std::{
 };
 
 use parking_lot::RwLock;
+use queuebox_core::LaneSet;
 use rdkafka::{ClientConfig, error::KafkaResult, producer::Producer};
 
 use super::{
@@ -77,6 +78,12 @@ impl Runs {
     /// The producer, if it has to send this record to fence an earlier one of the key.
     pub fn in_doubt_about(&self, record: &Record<'_>) -> Option<Arc<RunProducer>> {
         self.current.read().as_ref().filter(|producer| producer.doubts.has(record) && !producer.has_stopped()).cloned()
+    }
+
+    /// The lanes of the keys that the producer has yet to fence.
+    pub fn lanes_in_doubt(&self) -> LaneSet {
+        let current = self.current.read();
+        current.as_ref().filter(|producer| !producer.has_stopped()).map_or(LaneSet::EMPTY, |it| it.doubts.lanes())
     }
 
     /// Calls `ask` with the library's producer, if one is open. No lock is held meanwhile.

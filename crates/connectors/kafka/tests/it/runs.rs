@@ -120,7 +120,9 @@ async fn late_request_is_refused(length: usize, held: usize) {
 
     proxy.set(ProxyMode::StallAt("held back"));
     assert_ne!(kafka.publish_run(&old[0], &old[1..]).await, Ok(length));
+    assert_eq!(Vec::from_iter(kafka.lanes_in_doubt().iter()), [old[0].lane]);
     until("a newer run", || async { (kafka.publish_run(&new[0], &new[1..]).await == Ok(3)).then_some(()) }).await;
+    assert!(kafka.lanes_in_doubt().is_empty());
     proxy.set(ProxyMode::Pass);
     wait_until_runs_pass(&kafka, &topic).await;
     assert_eq!(stored(&direct, &all).await.last(), Some(&(all.len() - 1)), "record {held} of {length}");

@@ -50,6 +50,7 @@ fn delivery() -> Delivery {
         created_at_us: 0,
         scheduled_at: 0,
         routing_key: None,
+        lane: 0,
         time_left: Duration::from_secs(30),
         freshness: None,
     }

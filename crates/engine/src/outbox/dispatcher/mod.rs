@@ -9,6 +9,7 @@
 mod arrivals;
 mod database;
 mod evidence;
+mod kept_lanes;
 mod late_lanes;
 mod pace;
 mod processor;
@@ -34,6 +35,7 @@ use tokio::{
 
 use self::{
     database::{Call, response},
+    kept_lanes::KeptLanes,
     pace::Pace,
 };
 pub use self::{processor::TimeAtCpuLimit, report::DispatcherState};
@@ -59,7 +61,7 @@ use crate::{
 pub(crate) enum Command {
     /// A registration with its lanes, or more lanes under the same one. See [`Scheduler::own`].
     Own { fence: Fence, lanes: LaneSet, in_recovery: LaneSet, checked: LaneSet },
-    /// Answered by a [`Report::Drained`] for each lane, as soon as nothing of it is in flight.
+    /// Answered by a [`Report::Drained`] for each lane, as soon as nothing of it is in flight or [in doubt](kept_lanes).
     Drain(LaneSet),
     /// Stop everything, write nothing. Answered with the deliveries that are not written.
     LeaseLost(oneshot::Sender<Vec<(Lane, Settle)>>),
@@ -135,6 +137,7 @@ pub(crate) struct Dispatcher {
     pace: Pace,
     /// The next scan or write waits for more messages.
     gathers_until: Option<Instant>,
+    kept_lanes: KeptLanes,
     late_lanes: late_lanes::LateLanes,
     processor: processor::Usage,
     stopping: Option<oneshot::Sender<()>>,
@@ -173,6 +176,7 @@ impl Dispatcher {
             parallel_called_at: now,
             pace: Pace::new(parts.config.outbox.poll_interval, now),
             gathers_until: None,
+            kept_lanes: KeptLanes::new(parts.config.drain_timeout),
             late_lanes: late_lanes::LateLanes::new(&parts.config),
             processor: processor::Usage::new(parts.time_at_cpu_limit.clone(), now),
             stopping: None,
@@ -236,6 +240,9 @@ impl Dispatcher {
     /// Does everything that needs no waiting.
     fn advance(&mut self, now: Instant) {
         let may_start = self.may_start(now);
+        if !self.kept_lanes.is_empty() {
+            self.drain_kept_lanes(now);
+        }
         self.pace.set_lanes(self.scheduler.lanes().active().len(), self.parts.store.lane_count());
         self.scheduler.advance(may_start, now);
         self.call_database(may_start, now);
@@ -277,10 +284,7 @@ impl Dispatcher {
                 let publisher = self.publishers[destination].clone();
                 self.probes.spawn(async move { (destination, publisher.probe().await) });
             }
-            Action::Drained(lanes) => {
-                let in_recovery = self.scheduler.lanes().in_recovery();
-                let _ = self.parts.reports.send(Report::Drained { lanes, in_recovery });
-            }
+            Action::Drained(lanes) => self.on_drained(lanes, now),
             Action::Availability { destination, held_because } => {
                 self.report_availability(destination, held_because, now)
             }
@@ -294,6 +298,34 @@ impl Dispatcher {
             Action::Lost(message) => self.report_lost(message.row.position.id, message.may_have_arrived),
             Action::Refused(refusal) => self.report_refused(refusal),
         }
+    }
+
+    fn on_drained(&mut self, lanes: LaneSet, now: Instant) {
+        let in_doubt = self.lanes_in_doubt();
+        let kept = self.kept_lanes.keep(lanes, in_doubt, now);
+        if !kept.is_empty() {
+            self.scheduler.own(kept, LaneSet::EMPTY, LaneSet::EMPTY, now);
+            self.pace.look_now(now);
+        }
+        let (lanes, in_recovery) = (lanes.minus(kept), self.scheduler.lanes().in_recovery());
+        let unfenced = lanes.intersect(in_doubt).len();
+        if unfenced > 0 {
+            tracing::warn!(lanes = unfenced, "cannot fence requests that timed out before their lanes move");
+        }
+        if !lanes.is_empty() {
+            let _ = self.parts.reports.send(Report::Drained { lanes, in_recovery });
+        }
+    }
+
+    fn drain_kept_lanes(&mut self, now: Instant) {
+        let ended = self.kept_lanes.ended(self.lanes_in_doubt(), now).intersect(self.scheduler.lanes().active());
+        if !ended.is_empty() {
+            self.on_command(Command::Drain(ended), now);
+        }
+    }
+
+    fn lanes_in_doubt(&self) -> LaneSet {
+        self.publishers.iter().map(|it| it.destination.port.lanes_in_doubt()).fold(LaneSet::EMPTY, LaneSet::union)
     }
 
     fn may_start(&self, now: Instant) -> bool {
@@ -392,6 +424,7 @@ impl Dispatcher {
         (self.fence, self.call, self.parallel_call, self.publishes) = (None, None, None, JoinSet::new());
         self.pace = Pace::new(self.parts.config.outbox.poll_interval, now);
         self.evaluations = JoinSet::new();
+        self.kept_lanes = KeptLanes::new(self.parts.config.drain_timeout);
         self.unwritten.extend(self.scheduler.unwritten_deliveries());
         for message in self.scheduler.lease_lost(now) {
             self.parts.metrics.claims_lost.with_label_values(&["outbox"]).inc();
