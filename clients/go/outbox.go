@@ -41,6 +41,9 @@ type OutboxMessage struct {
 	TraceParent string
 }
 
+// tombstoneType is the content_type of a tombstone.
+const tombstoneType = "tombstone"
+
 // Execer is an open transaction: a *sql.Tx, tx.Statement.ConnPool of GORM, the result of FromPgx, or anything else with this method.
 type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
@@ -118,6 +121,8 @@ func Publish(ctx context.Context, tx Execer, message OutboxMessage) (string, err
 	}
 	if hasBytes {
 		add("content_type", message.ContentType)
+	} else if message.Tombstone {
+		add("content_type", tombstoneType)
 	}
 	if len(message.PayloadBytes) > 0 {
 		add("payload_bytes", message.PayloadBytes)

@@ -99,8 +99,8 @@ func scanPublished(row scanner) (m OutboxMessage, err error) {
 	}
 	if isJSON {
 		m.Payload, err = normalize(payload)
-	} else if m.ContentType == "" {
-		m.Tombstone, m.PayloadBytes = true, nil
+	} else if m.ContentType == "" || m.ContentType == tombstoneType {
+		m.Tombstone, m.PayloadBytes, m.ContentType = true, nil, ""
 	}
 	if err == nil && headers != "{}" {
 		err = json.Unmarshal([]byte(headers), &m.Headers)

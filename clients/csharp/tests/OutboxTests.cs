@@ -71,7 +71,7 @@ internal static class OutboxTests
         await binary.CommitAsync();
         var bytes = database.Dialect == Dialect.PostgreSql ? @"'\x0800ff'" : "X'0800ff'";
         Equal(["bytes"], await database.TextsAsync($"SELECT topic FROM outbox WHERE payload_bytes = {bytes} AND content_type = 'avro/binary'"));
-        Equal(["tombstone"], await database.TextsAsync("SELECT topic FROM outbox WHERE length(payload_bytes) = 0 AND content_type IS NULL"));
+        Equal(["tombstone"], await database.TextsAsync("SELECT topic FROM outbox WHERE length(payload_bytes) = 0 AND content_type = 'tombstone'"));
 
         static BinaryPayload Read(string json) => new InboxMessage { Payload = JsonElement.Parse(json) }.ReadBytes();
         var received = Read("""{"contentType": "avro/binary", "payloadBase64": "CAD/"}""");

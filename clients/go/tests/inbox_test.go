@@ -285,7 +285,7 @@ func publishBytes(t *testing.T, d *database) {
 		literal = `'\x0800ff'`
 	}
 	equal(t, "bytes", d.text("SELECT topic FROM outbox WHERE content_type = 'avro/binary' AND payload_bytes = "+literal), "bytes")
-	equal(t, "tombstone", d.text("SELECT topic FROM outbox WHERE content_type IS NULL AND length(payload_bytes) = 0"), "tombstone")
+	equal(t, "tombstone", d.text("SELECT topic FROM outbox WHERE content_type = 'tombstone' AND length(payload_bytes) = 0"), "tombstone")
 
 	read := func(stored string) []any {
 		bytes, contentType, err := queuebox.Message{Payload: []byte(stored)}.Bytes()

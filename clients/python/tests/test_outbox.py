@@ -32,7 +32,7 @@ def test_every_field_is_stored(shop: Shop) -> None:
     rows = shop.sql("SELECT id, payload_bytes, content_type FROM outbox ORDER BY sequence")
     assert [str(row[0]) for row in rows] == [str(each) for each in ids]
     assert (ids[0], ids[1].version) == (full.id, 7)
-    assert [row[1:] for row in rows] == [(None, None), (b"\x08\0\xff", "avro/binary"), (b"", None)]
+    assert [row[1:] for row in rows] == [(None, None), (b"\x08\0\xff", "avro/binary"), (b"", "tombstone")]
     [(payload, headers, *others)] = shop.sql(
         "SELECT payload, headers, o.key, max_attempts, trace_parent FROM outbox o WHERE scheduled_at = %s",
         "2030-01-02T03:04:05.000000" + ("" if shop.kind == "mysql" else "Z"),

@@ -8,6 +8,9 @@ use crate::{
     database::{OutboxConnection, Statement, Value},
 };
 
+/// The `content_type` of a tombstone.
+pub(crate) const TOMBSTONE: &str = "tombstone";
+
 /// A message for the outbox.
 ///
 /// ```
@@ -115,6 +118,7 @@ impl<P: Serialize> OutboxMessage<P> {
         let outbox = dialect.table(self.schema.as_deref(), "outbox").map_err(PublishError::Schema)?;
         let json = |value: serde_json::Result<String>| value.map(Value::Text).map_err(PublishError::Payload);
         let headers = (!self.headers.is_empty()).then(|| json(serde_json::to_string(&self.headers))).transpose()?;
+        let content_type = self.bytes.is_some().then(|| self.content_type.unwrap_or_else(|| TOMBSTONE.to_owned()));
         // A column, its type on PostgreSQL, and its value.
         let columns = [
             ("topic", "text", Some(Value::Text(self.topic))),
@@ -125,7 +129,7 @@ impl<P: Serialize> OutboxMessage<P> {
             ("max_attempts", "bigint", self.max_attempts.map(|attempts| Value::Integer(attempts.into()))),
             ("id", "uuid", Some(Value::Text(id.clone()))),
             ("trace_parent", "text", self.trace_parent.map(Value::Text)),
-            ("content_type", "text", self.content_type.map(Value::Text)),
+            ("content_type", "text", content_type.map(Value::Text)),
             ("payload_bytes", "bytea", self.bytes.as_deref().map(hex).map(Value::Text)),
         ];
         let (mut names, mut places, mut values) = (Vec::new(), Vec::new(), Vec::new());

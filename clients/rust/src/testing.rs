@@ -140,5 +140,6 @@ impl<D: TestDatabase> TestTables<D> {
 fn decode(row: &str) -> Result<PublishedMessage, BoxError> {
     let (topic, key, payload, headers, content_type, hex): (_, _, _, _, _, Option<String>) = serde_json::from_str(row)?;
     let bytes = hex.map(|hex| (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16)).collect());
+    let content_type = Option::<String>::filter(content_type, |it| it != crate::outbox::TOMBSTONE);
     Ok(PublishedMessage { topic, key, payload, headers, bytes: bytes.transpose()?, content_type })
 }

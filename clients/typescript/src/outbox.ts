@@ -48,6 +48,9 @@ export interface OutboxTombstone extends Omit<OutboxMessage, "payload"> {
   tombstone: true;
 }
 
+/** The `content_type` of a tombstone. */
+export const TOMBSTONE = "tombstone";
+
 type WithAnyKey<Message> = Omit<Message, "key"> & { key?: string | number | bigint };
 type AnyMessage = WithAnyKey<OutboxMessage> | WithAnyKey<BinaryOutboxMessage> | WithAnyKey<OutboxTombstone>;
 
@@ -105,7 +108,7 @@ function contentOf(message: AnyMessage): Record<string, string | undefined> {
   if (payload !== undefined || (tombstone && payloadBytes !== undefined)) {
     throw new TypeError("payload: set only one of payload, payloadBytes and tombstone");
   }
-  if (tombstone) return { payload: "null", payload_bytes: "" };
+  if (tombstone) return { payload: "null", payload_bytes: "", content_type: TOMBSTONE };
   if (!(payloadBytes instanceof Uint8Array)) throw new TypeError("payloadBytes: must be a Uint8Array");
   if (!contentType) throw new TypeError("contentType: required with payloadBytes");
   return { payload: "null", payload_bytes: Buffer.from(payloadBytes).toString("hex"), content_type: contentType };

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { toJson } from "./json.js";
-import { type OutboxTransaction, type Writer, writerOf } from "./outbox.js";
+import { type OutboxTransaction, TOMBSTONE, type Writer, writerOf } from "./outbox.js";
 import type { Row } from "./session.js";
 import { tableName } from "./statements.js";
 import tables from "./testing.sql.js";
@@ -81,5 +81,6 @@ function decode(row: Row): PublishedMessage {
   const [topic, key, payload, headers, hex, contentType] = Object.values(row) as [string, string | null, string, string, string | null, string | null];
   const message = { topic, ...(key !== null && { key }), ...(headers !== "{}" && { headers: JSON.parse(headers) }) };
   if (hex === null) return { ...message, payload: JSON.parse(payload) };
-  return contentType ? { ...message, payloadBytes: new Uint8Array(Buffer.from(hex, "hex")), contentType } : { ...message, tombstone: true };
+  if (!contentType || contentType === TOMBSTONE) return { ...message, tombstone: true };
+  return { ...message, payloadBytes: new Uint8Array(Buffer.from(hex, "hex")), contentType };
 }

@@ -69,7 +69,7 @@ for (const [kind, open] of Object.entries(databases)) {
     const binary = await database.sql("SELECT * FROM outbox WHERE topic = 'binary' ORDER BY sequence");
     assert.deepEqual(
       binary.map((row) => [[...row.payload_bytes], row.content_type]),
-      [[[8, 0, 255], "avro/binary"], [[], null]],
+      [[[8, 0, 255], "avro/binary"], [[], "tombstone"]],
     );
   });
 }

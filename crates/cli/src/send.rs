@@ -7,7 +7,7 @@ mod webhook;
 use anyhow::Context as _;
 use clap::Args;
 use queuebox_catalog::open_store;
-use queuebox_core::{Uuid, ports::insert::NewMessage, routing::Router};
+use queuebox_core::{Uuid, message::TOMBSTONE_TYPE, ports::insert::NewMessage, routing::Router};
 use serde_json::json;
 
 use crate::{
@@ -92,7 +92,8 @@ async fn insert(options: &Options, topic: &str) -> anyhow::Result<()> {
     if let Some(lack) = lack.filter(|_| bytes.is_some()) {
         anyhow::bail!("cannot insert a message that is not JSON; {lack}; then restart the workers");
     }
-    let (id, binary) = (Uuid::new_v4(), bytes.as_deref().map(|bytes| (bytes, content_type.map(str::trim))));
+    let content_type = if options.tombstone { Some(TOMBSTONE_TYPE) } else { content_type.map(str::trim) };
+    let (id, binary) = (Uuid::new_v4(), bytes.as_deref().map(|bytes| (bytes, content_type)));
     let inserted =
         database.outbox.insert(NewMessage { id, topic, key, payload: &payload, headers: &headers, binary }).await;
     database.store.close().await;

@@ -10,8 +10,17 @@ use serde_json::Value;
 
 use crate::Fault;
 
+/// The id of the inbox row, in a message that was forwarded.
+pub const INBOX_ID: &str = "x-inbox-id";
+
+/// The id of the row that a copy for one destination was made from.
+pub const ORIGINAL_ID: &str = "x-original-message-id";
+
+/// The application's own id of a row, in a table that was taken over.
+pub const ROW_ID: &str = "x-row-id";
+
 /// The four headers that the relay sets on a forwarded row; a received header of the same name is replaced.
-pub const RELAY_HEADERS: [&str; 4] = ["x-inbox-id", "x-source", "x-idempotency-key", "X-Correlation-Id"];
+pub const RELAY_HEADERS: [&str; 4] = [INBOX_ID, "x-source", "x-idempotency-key", "X-Correlation-Id"];
 
 /// Larger headers of an outbox row are never loaded. The statements of the stores have the same number.
 pub const BYTES_MAX: usize = 1 << 20;

@@ -229,6 +229,9 @@ pub enum Payload {
 /// The content type of bytes about which nothing is known.
 pub const OCTET_STREAM: &str = "application/octet-stream";
 
+/// In `content_type`, it makes zero bytes a tombstone, whatever type the headers name.
+pub const TOMBSTONE_TYPE: &str = "tombstone";
+
 /// What the bytes of a payload are.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Format {

@@ -245,7 +245,7 @@ impl HeaderPrecedence {
     /// What holds for a message with these headers. Unless the manifest has `chosen` one, the application may replace a
     /// header of the Destination, but the sender of a forwarded message may not.
     pub fn of(chosen: Option<Self>, headers: &[(String, String)]) -> Self {
-        let is_forwarded = || crate::headers::last(headers, "x-inbox-id").is_some();
+        let is_forwarded = || crate::headers::last(headers, crate::headers::INBOX_ID).is_some();
         chosen.unwrap_or_else(|| if is_forwarded() { Self::Destination } else { Self::Message })
     }
 }

@@ -74,6 +74,24 @@ impl Arrived {
 
 on_every_broker!(protobuf_travels_byte_for_byte_on_mysql);
 
+#[tokio::test]
+async fn zero_bytes_are_a_message_if_headers_name_their_type() {
+    let line = Broker::shared(BrokerKind::Kafka).await.line().await;
+    let world = World::on(Kind::Postgres)
+        .await
+        .destination("broker", line.as_destination())
+        .destination("broker", json!({ "headers": { "Content-Type": PROTOBUF } }))
+        .routes(&[("**", &["broker"])]);
+    world.start().await;
+    let empty = |content_type| row(&world, "order", b"", content_type);
+    let forwarded = empty(None).set("headers", r#"'{"x-inbox-id": "7"}'"#);
+    world.db.insert_all([empty(None), empty(Some("tombstone")), forwarded]).await;
+    let arrived = line.wait_arrived("all records", |all| all.len() == 3).await;
+    let records: Vec<_> = arrived.iter().map(|it| (it.header("content-type"), it.is_tombstone)).collect();
+    assert_eq!(records, [(PROTOBUF, false), ("", true), ("", true)]);
+    world.finish().await;
+}
+
 /// Only a table of an application allows NULL.
 #[tokio::test]
 async fn null_in_a_binary_column_is_a_tombstone_on_kafka() {

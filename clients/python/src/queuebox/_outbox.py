@@ -12,6 +12,9 @@ from uuid import UUID
 from ._json import is_json, to_json
 from ._sql import quote, table
 
+# The `content_type` of a tombstone.
+TOMBSTONE = "tombstone"
+
 if TYPE_CHECKING:
 
     class _Key:
@@ -78,7 +81,7 @@ def insert(
         "topic": message.topic,
         "payload": to_json(message.payload) if has_json else "null",
         "payload_bytes": None if has_json else message.payload or b"",
-        "content_type": message.content_type or None,
+        "content_type": TOMBSTONE if message.tombstone else message.content_type or None,
         "key": message.key or None,
         "headers": to_json(dict(message.headers)) if message.headers else None,
         "scheduled_at": message.scheduled_at and to_time(dialect, message.scheduled_at),

@@ -9,7 +9,7 @@ from uuid import uuid4
 from ._database import Adapter, AsyncDatabase, Database, Row
 from ._json import JsonText, to_json
 from ._message import to_utc
-from ._outbox import OutboxMessage
+from ._outbox import TOMBSTONE, OutboxMessage
 from ._sql import quote, read, table
 
 __all__ = ["AsyncTables", "Tables"]
@@ -127,8 +127,9 @@ def _finish(work: Coroutine[Any, Any, _T]) -> _T:
 
 def _decode(row: Row, schema: str | None) -> OutboxMessage:
     payload = json.loads(row["payload"])
+    content_type = None if row["content_type"] == TOMBSTONE else row["content_type"]
     if row["payload_bytes"] is not None:
-        payload = bytes(row["payload_bytes"]) if row["content_type"] else None
+        payload = bytes(row["payload_bytes"]) if content_type else None
     elif payload is None:
         payload = JsonText("null")
     return OutboxMessage(
@@ -136,7 +137,7 @@ def _decode(row: Row, schema: str | None) -> OutboxMessage:
         payload,
         key=row["key"],
         headers=json.loads(row["headers"]) or None,
-        content_type=row["content_type"],
+        content_type=content_type,
         tombstone=payload is None,
         scheduled_at=None if row["scheduled_at"] == row["created_at"] else to_utc(row["scheduled_at"]),
         max_attempts=row["max_attempts"],

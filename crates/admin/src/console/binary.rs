@@ -1,7 +1,10 @@
 //! Shows a payload that is not JSON.
 
 use maud::{Markup, html};
-use queuebox_core::{message::Format, ports::history::HistoryEntry};
+use queuebox_core::{
+    message::{Format, TOMBSTONE_TYPE},
+    ports::history::HistoryEntry,
+};
 
 /// Bytes of a payload that a page shows.
 const BYTES_SHOWN: usize = 4096;
@@ -11,7 +14,11 @@ const BYTES_PER_LINE: usize = 16;
 pub(super) fn payload(entry: &HistoryEntry) -> Markup {
     let (bytes, size) = (&entry.bytes, entry.bytes.len());
     html! {
-        @if entry.format == Format::Absent { p.muted { "This message has no payload. Kafka gets it as a tombstone." } }
+        @if entry.format == Format::Absent {
+            p.muted { "This message has no payload. Kafka gets it as a tombstone, unless headers name a content type." }
+        } @else if size == 0 && entry.format.content_type() == Some(TOMBSTONE_TYPE) {
+            p.muted { "This message has no payload. Kafka gets it as a tombstone." }
+        }
         @else {
             p {
                 (size) @if size == 1 { " byte" } @else { " bytes" }

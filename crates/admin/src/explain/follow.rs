@@ -93,5 +93,5 @@ pub(crate) async fn forwarded(
 /// The inbox row that an outbox row was made of.
 pub(crate) fn inbox_id(entry: &HistoryEntry) -> Option<Uuid> {
     let headers: Value = serde_json::from_str(&entry.headers).ok()?;
-    Uuid::parse_str(headers.get("x-inbox-id")?.as_str()?).ok()
+    Uuid::parse_str(headers.get(queuebox_core::headers::INBOX_ID)?.as_str()?).ok()
 }

@@ -13,9 +13,6 @@ use queuebox_core::{
     ports::{endpoints::endpoint_of, outbox::Child},
 };
 
-/// The header in which every copy carries the id that the application inserted.
-pub const ORIGINAL_ID: &str = "x-original-message-id";
-
 /// The version of the ids of copies that go out under the id of their parent.
 const AS_PARENT: usize = 8;
 

@@ -5,7 +5,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures::FutureExt;
 use queuebox_core::{
     Class, ErrorText, Fault, FaultCode, cloud_events, headers,
-    message::{DeadCode, Format, OutboxRow, Payload},
+    message::{DeadCode, Format, OutboxRow, Payload, TOMBSTONE_TYPE},
     ports::{Delivery, destination::Freshness, outbox::FRESH_FOR},
     settings::HeaderPrecedence,
     standard_headers::is_stale_digest,
@@ -276,6 +276,7 @@ impl Publisher {
     pub(super) async fn prepare(&self, row: Box<OutboxRow>, route: &Route) -> Result<Delivery, Failure> {
         let (id, scheduled_at) = (copies::message_id(row.id, row.parent_id), copies::scheduled_at(&row));
         let (mut format, payload) = (row.format, row.payload);
+        let is_empty = matches!(&payload, Payload::Loaded(bytes) if bytes.is_empty());
         let mut payload = match payload {
             Payload::Loaded(bytes) => bytes,
             // Only Kafka gives NULL a meaning. Elsewhere it is more likely a mistake than an empty message.
@@ -304,6 +305,9 @@ impl Publisher {
             }
         };
         let mut headers = headers::parse(&row.headers).map_err(Failure::Attempt)?;
+        if is_empty {
+            format = self.format_of_empty(format, &headers);
+        }
         let own = &self.destination.header_names;
         if !own.is_empty()
             && HeaderPrecedence::of(self.destination.header_precedence, &headers) == HeaderPrecedence::Destination
@@ -311,14 +315,15 @@ impl Publisher {
             headers.retain(|(name, _)| !own.iter().any(|it| it.eq_ignore_ascii_case(name)));
         }
         if let Some(parent) = row.parent_id {
-            headers::set(&mut headers, copies::ORIGINAL_ID, parent.to_string());
+            headers::set(&mut headers, headers::ORIGINAL_ID, parent.to_string());
         }
         if let Some(trace) = row.trace_parent.as_deref().and_then(trace_context) {
             headers::set(&mut headers, "traceparent", trace);
         }
         let named = || self.destination.settings.header_templates.iter().map(|(name, _)| name);
         let has_digest = headers.iter().any(|(name, _)| is_stale_digest(name, named()));
-        let received_body = (has_digest && headers::last(&headers, "x-inbox-id").is_some()).then(|| payload.clone());
+        let received_body =
+            (has_digest && headers::last(&headers, headers::INBOX_ID).is_some()).then(|| payload.clone());
         for stage in [&route.transform, &self.destination.transform].into_iter().flatten() {
             let not_json = |why| Failure::Dead(DeadCode::Transform, ErrorText::quoting("the payload is not JSON", why));
             format.demand_json("the transform").map_err(not_json)?;
@@ -369,6 +374,20 @@ impl Publisher {
             delivery.headers.retain(|(name, _)| !is_stale_digest(name, named()));
         }
         Ok(delivery)
+    }
+
+    /// Decides whether zero bytes are a tombstone. Protobuf writes a message with only default values as zero bytes, so a
+    /// content type in any of the headers makes them a message. The inbox gives all its empty messages a type of their own.
+    fn format_of_empty(&self, stored: Format, headers: &[(String, String)]) -> Format {
+        let templates = &self.destination.settings.header_templates;
+        let mut names = headers.iter().map(|(name, _)| name).chain(templates.iter().map(|(name, _)| name));
+        let is_type = |name: &String| name.eq_ignore_ascii_case("content-type");
+        let has_type = names.any(is_type) || self.destination.header_names.iter().any(is_type);
+        match stored {
+            Format::Absent if has_type && headers::last(headers, headers::INBOX_ID).is_none() => Format::Bytes(None),
+            _ if stored.content_type() == Some(TOMBSTONE_TYPE) => Format::Absent,
+            _ => stored,
+        }
     }
 
     /// Removes the matching headers on the way to an endpoint, except those of `headerTemplates`.

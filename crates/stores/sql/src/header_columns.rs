@@ -14,8 +14,6 @@ use crate::{
     takeover::{ROW_ID, has_own_id},
 };
 
-const ROW_ID_HEADER: &str = "x-row-id";
-
 /// One such column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeaderColumn {
@@ -53,8 +51,9 @@ pub fn find<'t>(names: &Names, type_of: impl Fn(&str) -> Option<&'t str>) -> Vec
 
 /// Header and column.
 fn wanted(names: &Names) -> impl Iterator<Item = (&str, &str)> {
-    let is_named = names.header_columns.keys().any(|header| header.eq_ignore_ascii_case(ROW_ID_HEADER));
-    let own_id = (has_own_id(names) && !is_named).then_some((ROW_ID_HEADER, ROW_ID));
+    let is_named =
+        names.header_columns.keys().any(|header| header.eq_ignore_ascii_case(queuebox_core::headers::ROW_ID));
+    let own_id = (has_own_id(names) && !is_named).then_some((queuebox_core::headers::ROW_ID, ROW_ID));
     names.header_columns.iter().map(|(header, column)| (header.as_str(), column.as_str())).chain(own_id)
 }
 

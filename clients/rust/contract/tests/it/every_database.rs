@@ -301,7 +301,7 @@ async fn contract_13_a_message_is_published_with_the_transaction_or_not_at_all<D
     let bytes = if D::DIALECT == Dialect::PostgreSql { r"'\x0800ff'" } else { "X'0800ff'" };
     let topic = async |condition: &str| database.text(&format!("SELECT topic FROM outbox WHERE {condition}")).await;
     assert_eq!(topic(&format!("payload_bytes = {bytes} AND content_type = 'avro/binary'")).await, "bytes");
-    assert_eq!(topic("length(payload_bytes) = 0 AND content_type IS NULL").await, "tombstone");
+    assert_eq!(topic("length(payload_bytes) = 0 AND content_type = 'tombstone'").await, "tombstone");
 }
 
 #[tokio::test]

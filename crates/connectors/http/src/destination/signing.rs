@@ -99,7 +99,7 @@ impl Signing {
 /// Returns the body to sign. A forwarded webhook loses the spaces that a database adds to JSON, because many handlers
 /// verify JSON that they have parsed and written again.
 pub(super) fn body_of(delivery: &Delivery) -> Bytes {
-    let is_forwarded = queuebox_core::headers::last(&delivery.headers, "x-inbox-id").is_some();
+    let is_forwarded = queuebox_core::headers::last(&delivery.headers, queuebox_core::headers::INBOX_ID).is_some();
     if is_forwarded && delivery.format == Format::Json {
         without_spaces(&delivery.payload)
     } else {

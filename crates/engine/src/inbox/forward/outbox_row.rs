@@ -52,7 +52,7 @@ pub fn topic(row: &PushRow, templates: &HashMap<String, Template>) -> Topic {
 pub fn forwarded_headers(row: &PushRow) -> String {
     let mut headers = headers::parse(&row.headers).unwrap_or_default();
     // Receivers trust the last two, which are only set for some messages.
-    let ours = || RELAY_HEADERS.into_iter().chain([BODY_DIGEST, "x-original-message-id", "x-row-id"]);
+    let ours = || RELAY_HEADERS.into_iter().chain([BODY_DIGEST, headers::ORIGINAL_ID, headers::ROW_ID]);
     headers.retain(|(name, _)| !ours().any(|ours| ours.eq_ignore_ascii_case(name)));
     let [inbox_id, source, idempotency_key, correlation_id] = RELAY_HEADERS.map(str::to_owned);
     headers.push((inbox_id, row.id.to_string()));

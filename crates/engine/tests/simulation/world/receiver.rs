@@ -13,7 +13,6 @@ use queuebox_core::{
     Fault, FaultCode, Signal, Uuid, headers,
     ports::{Delivery, Destination},
 };
-use queuebox_engine::outbox::copies::ORIGINAL_ID;
 use rand::{RngExt, rngs::StdRng};
 use tokio::time::Instant;
 
@@ -133,7 +132,7 @@ impl Destination for Receiver {
 impl Receiver {
     /// The id of the row that is sent. A child may go out under that of its parent.
     fn row_of(&self, delivery: &Delivery) -> Uuid {
-        if headers::last(&delivery.headers, ORIGINAL_ID).and_then(|id| id.parse().ok()) != Some(delivery.id) {
+        if headers::last(&delivery.headers, headers::ORIGINAL_ID).and_then(|id| id.parse().ok()) != Some(delivery.id) {
             return delivery.id;
         }
         let tables = self.world.database.lock();

@@ -49,7 +49,7 @@ class JdbcTest {
             outbox.publish(tx, OutboxMessage.tombstone("gone"));
             tx.commit();
 
-            assertEquals(List.of("paid", "null", "null", "binary", "[8, 0, -1]", "avro/binary", "gone", "[]", "null"),
+            assertEquals(List.of("paid", "null", "null", "binary", "[8, 0, -1]", "avro/binary", "gone", "[]", "tombstone"),
                     query(pool, "SELECT topic, payload_bytes, content_type FROM outbox ORDER BY sequence"));
             String row = " FROM outbox o WHERE scheduled_at = '2030-01-02T03:04:05.000000" + (kind.equals("mysql") ? "'" : "Z'");
             assertEquals(List.of(id.toString(), "[7]", text, "3", "t"),

@@ -10,6 +10,8 @@ import java.util.UUID;
 
 /** Publishes messages. QueueBox delivers them after your commit. */
 public final class Outbox {
+    /** The content type of a tombstone. */
+    static final String TOMBSTONE = "tombstone";
     // SQLite compares times as text, with six decimals.
     private static final DateTimeFormatter TIME = DateTimeFormatter.ofPattern("uuuu-MM-dd'T'HH:mm:ss.SSSSSS").withZone(ZoneOffset.UTC);
 
@@ -35,6 +37,9 @@ public final class Outbox {
         // An application may only insert, so it cannot ask the database for the id.
         var id = (UUID) columns.computeIfAbsent("id", name -> newId());
         columns.put("id", id.toString());
+        if (columns.containsKey("payload_bytes")) {
+            columns.putIfAbsent("content_type", TOMBSTONE);
+        }
         String zone = dialect == Dialect.MYSQL || dialect == Dialect.SQLSERVER ? "" : "Z";
         columns.computeIfPresent("scheduled_at", (name, time) -> TIME.format((Instant) time) + zone);
         String trace = message.traceParent() == null ? Tracing.currentTraceParent() : null;

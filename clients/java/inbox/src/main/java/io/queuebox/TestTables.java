@@ -69,12 +69,13 @@ public final class TestTables {
 
     private static OutboxMessage decode(Dialect dialect, ResultSet row) throws SQLException {
         String scheduled = dialect.readTime(row, "scheduled_at");
+        String contentType = row.getString("content_type");
         return OutboxMessage.json(row.getString("topic"), row.getString("payload"))
                 .withKey(row.getString("key"))
                 .withScheduledAt(scheduled.equals(dialect.readTime(row, "created_at")) ? null : OffsetDateTime.parse(scheduled).toInstant())
                 .with("headers", row.getString("headers"))
                 .with("payload_bytes", row.getBytes("payload_bytes"))
-                .with("content_type", row.getString("content_type"))
+                .with("content_type", Outbox.TOMBSTONE.equals(contentType) ? null : contentType)
                 .with("max_attempts", row.getObject("max_attempts"));
     }
 
