@@ -10,11 +10,11 @@
 //! - Each expression has its own few slots, so that one that never ends keeps only its own messages waiting. Conditions
 //!   that are tested together use those of the first one.
 //! - A panic inside the library is an error of that one evaluation.
-//! - Numbers of JSONata are doubles. An input with a number that a double would change is never rounded: a transform refuses
-//!   it, and a condition sees a string. A transform can instead take its input as text, and pass it on as [`raw_json`].
+//! - No number of the input is rounded: those that a double would change are carried as [`long_numbers`].
 
 mod conditions;
 mod input;
+mod long_numbers;
 mod memory;
 mod raw_json;
 mod strings;
@@ -25,7 +25,7 @@ use std::{
     fmt,
     num::NonZeroUsize,
     rc::Rc,
-    sync::{Arc, LazyLock},
+    sync::{Arc, LazyLock, OnceLock},
     time::Duration,
 };
 
@@ -96,10 +96,30 @@ pub struct Expression {
 
 struct Program {
     ast: AstNode,
+    /// The form of `ast` for inputs with long numbers, once there has been one.
+    for_long_numbers: OnceLock<AstNode>,
     checked: Vec<&'static strings::Checked>,
     /// False if the result certainly depends on variables only.
     reads_input: bool,
     comparison: Option<Box<Comparison>>,
+}
+
+impl Program {
+    fn new(ast: AstNode, checked: Vec<&'static strings::Checked>) -> Self {
+        Self { ast, for_long_numbers: OnceLock::new(), checked, reads_input: true, comparison: None }
+    }
+}
+
+/// What an expression is evaluated on.
+struct Input {
+    value: JValue,
+    has_long_numbers: bool,
+}
+
+impl From<JValue> for Input {
+    fn from(value: JValue) -> Self {
+        Self { value, has_long_numbers: false }
+    }
 }
 
 /// An expression that does not compile.
@@ -196,8 +216,7 @@ impl Expression {
             program: Arc::new(Program {
                 reads_input: !input::is_independent(&ast),
                 comparison: Comparison::of(&ast),
-                ast,
-                checked,
+                ..Program::new(ast, checked)
             }),
             slots: Arc::new(Semaphore::new(slots)),
             takes_text: false,
@@ -217,7 +236,7 @@ impl Expression {
         if !input::forbid_reads(&mut ast, error) {
             return self.clone();
         }
-        let program = Program { ast, checked: self.program.checked.clone(), reads_input: true, comparison: None };
+        let program = Program::new(ast, self.program.checked.clone());
         Self { program: Arc::new(program), ..self.clone() }
     }
 
@@ -264,7 +283,7 @@ impl Expression {
                 }
                 JValue::Bool(bool) => Some(bool.to_string()),
                 JValue::Number(number) => Some(number_text(number)?),
-                _ => None,
+                other => long_numbers::digits(&other).map(str::to_owned),
             })
         })
         .await
@@ -376,7 +395,7 @@ fn evaluate(
 
 fn evaluate_on(
     program: &Program,
-    data: &JValue,
+    data: &Input,
     variables: &Variables,
     bounds: Bounds,
     cancel: CancelToken,
@@ -391,6 +410,10 @@ fn evaluate_on(
         Some("D1011") => {
             EvaluationError::new(format!("the expression must not nest deeper than {} levels", bounds.max_depth))
         }
+        // The codes of wrong types.
+        Some(code) if data.has_long_numbers && (code.starts_with('T') || matches!(code, "D1002" | "D3070")) => {
+            EvaluationError::new(format!("{}; {}", error.message(), long_numbers::ADVICE))
+        }
         _ => EvaluationError::new(error.message()),
     })
 }
@@ -398,7 +421,7 @@ fn evaluate_on(
 /// Here, `bounds.timeout` is wall time.
 fn try_once(
     program: &Program,
-    data: &JValue,
+    data: &Input,
     variables: &Variables,
     bounds: Bounds,
     cancel: CancelToken,
@@ -406,6 +429,9 @@ fn try_once(
 ) -> Result<JValue, EvaluatorError> {
     let mut context = Context::new();
     strings::bind(&program.checked, &mut context)?;
+    if data.has_long_numbers {
+        long_numbers::bind(&mut context)?;
+    }
     for (name, value) in &variables.0 {
         context.bind((*name).to_owned(), from_serde(value));
     }
@@ -422,7 +448,11 @@ fn try_once(
     #[cfg(test)]
     evaluator.register_fn("holdUp", tests::hold_up)?;
     strings::register(&program.checked, &mut evaluator, bounds.memory.string_max() as usize, exceeded)?;
-    evaluator.evaluate(&program.ast, data)
+    if !data.has_long_numbers {
+        return evaluator.evaluate(&program.ast, &data.value);
+    }
+    long_numbers::register(&mut evaluator)?;
+    evaluator.evaluate(program.for_long_numbers.get_or_init(|| long_numbers::adapt(&program.ast)), &data.value)
 }
 
 /// The library's `$pad`, with a bound on the width.
@@ -450,33 +480,26 @@ fn random(_: &[JValue]) -> Result<JValue, EvaluatorError> {
 }
 
 /// The input as one string.
-fn read_text(input: &[u8], bytes_max: u64) -> Result<JValue, EvaluationError> {
+fn read_text(input: &[u8], bytes_max: u64) -> Result<Input, EvaluationError> {
     if input.len() as u64 > bytes_max {
         return Err(EvaluationError::too_large("the input would take", bytes_max));
     }
-    str::from_utf8(input).map(JValue::string).map_err(|_| EvaluationError::new("input: must be UTF-8"))
+    str::from_utf8(input)
+        .map(|text| JValue::string(text).into())
+        .map_err(|_| EvaluationError::new("input: must be UTF-8"))
 }
 
-/// The input, unless it has a number that a double would change.
-fn read(input: &[u8], bytes_max: u64) -> Result<JValue, EvaluationError> {
-    match read_any(input, bytes_max)? {
-        (_, Some(digits)) => Err(EvaluationError::new(format!(
-            "JSONata would change the number {digits}: send it as a string, or use a transform with payloadAs: Text"
-        ))),
-        (data, None) => Ok(data),
-    }
-}
-
-/// The input as the library's value, and the first number that has become a string. Not by way of serde: with numbers of
-/// any length switched on, it hands every number to foreign visitors as an object.
-fn read_any(input: &[u8], bytes_max: u64) -> Result<(JValue, Option<String>), EvaluationError> {
-    let mut builder = Builder { root: JValue::Null, open: Vec::new(), changed: None, bytes_left: Some(bytes_max) };
+/// The input as the library's value. Not by way of serde: with numbers of any length switched on, it hands every number to
+/// foreign visitors as an object.
+fn read(input: &[u8], bytes_max: u64) -> Result<Input, EvaluationError> {
+    let mut builder =
+        Builder { root: JValue::Null, open: Vec::new(), has_long_numbers: false, bytes_left: Some(bytes_max) };
     json::scan(input, json::Limits::default(), &mut builder)
         .map_err(|problem| EvaluationError::new(format!("input: {problem}")))?;
     if builder.bytes_left.is_none() {
         return Err(EvaluationError::too_large("the parsed input would take", bytes_max));
     }
-    Ok((builder.root, builder.changed))
+    Ok(Input { value: builder.root, has_long_numbers: builder.has_long_numbers })
 }
 
 /// A container that is being read: the members of an object come with the name of the next one.
@@ -488,8 +511,7 @@ enum Open {
 struct Builder {
     root: JValue,
     open: Vec<Open>,
-    /// The first number that a double would change.
-    changed: Option<String>,
+    has_long_numbers: bool,
     /// Of the memory for the input. `None` once it is used up: nothing is built from then on.
     bytes_left: Option<u64>,
 }
@@ -539,9 +561,9 @@ impl<'a> Sink<'a> for Builder {
             Scalar::Number(digits) if json::survives_double(digits) => {
                 JValue::Number(digits.parse().unwrap_or(f64::NAN))
             }
-            Scalar::Number(digits) if self.take(memory::STRING + digits.len() as u64) => {
-                self.changed.get_or_insert_with(|| digits.chars().take(40).collect());
-                JValue::string(digits)
+            Scalar::Number(digits) if self.take(memory::LONG_NUMBER + digits.len() as u64) => {
+                self.has_long_numbers = true;
+                long_numbers::carry(digits)
             }
             Scalar::Number(_) => return,
         };
@@ -604,6 +626,9 @@ fn write(result: &JValue, bounds: Bounds) -> Result<Vec<u8>, EvaluationError> {
                     }
                 }
             }
+            Step::Value(value) if long_numbers::digits(value).is_some() => {
+                out.extend(long_numbers::digits(value).unwrap_or_default().bytes());
+            }
             Step::Value(JValue::Object(members)) => {
                 out.push(b'{');
                 steps.push(Step::Byte(b'}'));
@@ -618,6 +643,10 @@ fn write(result: &JValue, bounds: Bounds) -> Result<Vec<u8>, EvaluationError> {
             }
             Step::Value(JValue::Null | JValue::Undefined) => out.extend_from_slice(b"null"),
             Step::Value(JValue::Bool(bool)) => out.extend_from_slice(if *bool { b"true" } else { b"false" }),
+            // With an exponent, a receiver would take a round amount of 24 digits for a double.
+            Step::Value(JValue::Number(number)) if (1e21..1e80).contains(&number.abs()) => {
+                out.extend_from_slice(number.to_string().as_bytes());
+            }
             Step::Value(JValue::Number(number)) => out.extend_from_slice(number_text(*number)?.as_bytes()),
             Step::Value(JValue::String(text)) => raw_json::write(&mut out, text, bounds.json)?,
             // As JSONata itself writes functions and regular expressions.

@@ -22,6 +22,7 @@ mod kafka;
 mod kubernetes;
 mod mysql;
 mod nats;
+pub mod numbers;
 mod packages;
 mod pgbouncer;
 mod ports;

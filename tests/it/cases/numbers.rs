@@ -1,6 +1,7 @@
 //! D25: numbers go through a double.
 
-use serde_json::{Value, json};
+use queuebox_testkit::numbers::{self, same_number};
+use serde_json::json;
 
 use crate::support::{Kind, OutboxRow, PATIENCE, World, number, on_every_database, text};
 
@@ -28,46 +29,39 @@ async fn digits_arrive_as_they_were(kind: Kind) {
     world.finish().await;
 }
 
-/// Copies the number, which the language of transforms cannot hold.
-fn copying() -> Value {
-    json!({ "expression": "{ \"id\": id, \"big\": big }" })
-}
-
-/// One number only: PostgreSQL may give the members of an object in another order.
-const LARGE: &str = r#"{"id":"h1","big":12345678901234567890}"#;
-
-/// The stage fails and names the number. The changed number is never delivered.
-async fn a_transform_that_copies_fails(kind: Kind) {
-    let routes = json!([
-        { "topics": ["by.route"], "destinations": ["receiver"], "transform": copying() },
-        { "topics": ["by.destination"], "destinations": ["shaping"] },
-        { "topics": ["**"], "destinations": ["receiver"] },
-    ]);
-    let world =
-        World::on(kind).await.relay(json!({ "routes": routes })).source("shop", json!({ "transform": copying() }));
-    let shaping = json!({ "http": { "url": world.receiver.url() }, "transform": copying() });
-    let world = world.destination("shaping", shaping);
+/// The stages of a webhook, a route and a Destination each copy all numbers, and remove another field.
+async fn generated_numbers_arrive_with_their_digits(kind: Kind) {
+    let copying = json!({ "expression": "$ ~> |$|{}, ['card']|", "timeout": "10s" });
+    let routes = json!([{ "topics": ["**"], "destinations": ["receiver"], "transform": copying }]);
+    let world = World::on(kind)
+        .await
+        .relay(json!({ "routes": routes }))
+        .source("plain", json!({ "aggregateIdExpression": "'order-' & big" }))
+        .source("shaped", json!({ "transform": copying }))
+        .destination("receiver", json!({ "transform": copying }));
     let worker = world.start().await;
-    let refused = worker.post("shop", LARGE).await;
-    assert_eq!(refused.status, 422, "{refused:?}");
-    assert!(text(&refused.json(), "error").contains("12345678901234567890"), "{refused:?}");
-    assert_eq!(world.db.count("SELECT count(*) FROM inbox").await, 0);
-
-    for topic in ["by.route", "by.destination"] {
-        let id = world.db.insert(OutboxRow::new(topic, 1).payload(LARGE).max_attempts(2)).await;
-        let dead = world.db.wait_outbox(&id, "dead").await;
-        assert!(text(&dead, "last_error").contains("12345678901234567890"), "{dead:#}");
-        assert_eq!(number(&dead, "attempt"), 2);
+    let numbers = numbers::generate(kind as u64, 240);
+    // A single number decides alone how its message is stored.
+    let (single, together) = numbers.split_at(40);
+    let lists: Vec<&[String]> = single.chunks(1).chain([together]).collect();
+    for (id, list) in lists.iter().enumerate() {
+        let body = format!(r#"{{"id":{id},"big":820982911946154508,"card":"4111","all":[{}]}}"#, list.join(","));
+        worker.post("plain", &body).await.accepted();
+        worker.post("shaped", &body).await.accepted();
+        world.db.insert(OutboxRow::new("order", 1).payload(&body)).await;
     }
-    // What a double holds passes through the same stages.
-    let small = r#"{"id":"h2","big":1234567890}"#;
-    worker.post("shop", small).await.accepted();
-    world.db.insert(OutboxRow::new("by.route", 1).payload(small)).await;
-    world.db.insert(OutboxRow::new("by.destination", 1).payload(small)).await;
-    for request in world.receiver.wait_for(3, PATIENCE).await {
-        assert_eq!(request.json(), json!({ "id": "h2", "big": 1_234_567_890 }));
+    for request in world.receiver.wait_for(3 * lists.len(), PATIENCE).await {
+        let body = request.json();
+        let (sent, arrived) = (lists[number(&body, "id") as usize], body["all"].as_array().unwrap());
+        assert_eq!((arrived.len(), body.get("card")), (sent.len(), None));
+        for (sent, arrived) in sent.iter().zip(arrived) {
+            assert!(same_number(sent, &arrived.to_string()), "{sent} became {arrived}");
+        }
+        if request.header("x-source") == "plain" {
+            assert_eq!(request.header("x-message-key"), "order-820982911946154508");
+        }
     }
     world.finish().await;
 }
 
-on_every_database!(digits_arrive_as_they_were, a_transform_that_copies_fails);
+on_every_database!(digits_arrive_as_they_were, generated_numbers_arrive_with_their_digits);

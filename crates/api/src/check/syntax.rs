@@ -9,6 +9,23 @@ use crate::{
     value::OneOrMany,
 };
 
+/// The first integer outside of strings that a double would change. The parsed expression no longer has its digits.
+fn rounded_integer(expression: &str) -> Option<String> {
+    let (mut quote, mut is_escaped, mut code) = (None, false, String::new());
+    for character in expression.chars() {
+        match quote {
+            Some(_) if is_escaped => is_escaped = false,
+            Some(_) if character == '\\' => is_escaped = true,
+            Some(open) => quote = Some(open).filter(|open| *open != character),
+            None => quote = Some(character).filter(|open| matches!(open, '"' | '\'' | '`')),
+        }
+        code.push(if quote.is_some() { ' ' } else { character });
+    }
+    let words = code.split(|character: char| !character.is_alphanumeric() && !matches!(character, '.' | '_'));
+    let mut integers = words.filter(|word| word.len() > 15 && word.bytes().all(|byte| byte.is_ascii_digit()));
+    integers.find(|digits| digits.parse::<f64>().is_ok_and(|double| double.to_string() != *digits)).map(str::to_owned)
+}
+
 impl Checker<'_> {
     pub(crate) fn expression(&self, path: &str, expression: &str, known: &[&str]) {
         if expression.is_empty() {
@@ -16,6 +33,10 @@ impl Checker<'_> {
         }
         if let Err(error) = jsonata_core::parser::parse(expression) {
             return self.error(path, format!("invalid JSONata expression: {error}"));
+        }
+        if let Some(number) = rounded_integer(expression) {
+            let hint = format!("compare strings, as in $string(id) = \"{number}\", or send $rawJson(\"{number}\")");
+            return self.error(path, format!("JSONata would round the number {number}; {hint}"));
         }
         if let Some(name) = variables::unknown(expression, known).first() {
             let known = if known.is_empty() { "no variables".to_owned() } else { format!("${}", known.join(", $")) };

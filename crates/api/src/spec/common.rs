@@ -87,8 +87,8 @@ pub struct TransformSpec {
     /// JSONata expression.
     #[schemars(length(min = 1, max = 16384))]
     pub expression: String,
-    /// How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
-    /// digits. $rawJson() puts such a string into the result as JSON. Default Json.
+    /// How the expression gets a payload. Json: parsed. Text: as a string with its JSON, exactly as it is stored.
+    /// $rawJson() puts such a string into the result as JSON. Default Json.
     pub payload_as: Option<PayloadAs>,
     /// Processor time that one evaluation may use. Default 100ms.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]

@@ -15,7 +15,7 @@ use jsonata_core::{
     value::JValue,
 };
 
-use super::{Bounds, EvaluationError, Expression, Program, Variables, crashed, evaluate_on, read_any};
+use super::{Bounds, EvaluationError, Expression, Input, Program, Variables, crashed, evaluate_on, read};
 
 /// Comparisons on an input of up to this size take about as long as handing them to another thread.
 const SMALL_INPUT: usize = 4096;
@@ -40,7 +40,7 @@ impl Comparison {
             AstNode::Path { steps } => steps.iter().all(|step| step.stages.is_empty() && is_name(&step.node)),
             node => is_name(node),
         };
-        let path = || Program { ast: (**lhs).clone(), checked: Vec::new(), reads_input: true, comparison: None };
+        let path = || Program::new((**lhs).clone(), Vec::new());
         is_path.then(|| Box::new(Self { path: path(), constants }))
     }
 
@@ -68,9 +68,8 @@ fn constant(node: &AstNode) -> Option<AstNode> {
     }
 }
 
-/// The place of the first condition that is true. Null and no result are false. A number of the input that a double would
-/// change is a string here, since most conditions never look at it. `input` is JSON text, `None` for an undefined
-/// input, or why it cannot be read.
+/// The place of the first condition that is true. Null and no result are false. `input` is JSON text, `None` for an
+/// undefined input, or why it cannot be read.
 ///
 /// The `bounds` hold for each condition.
 ///
@@ -103,7 +102,7 @@ pub async fn first_true(
 struct Tests<'a> {
     input: Result<Option<Bytes>, String>,
     /// The parsed input, once a condition has needed it.
-    data: Option<JValue>,
+    data: Option<Input>,
     last_path: Option<(&'a AstNode, JValue)>,
     variables: Variables,
     bounds: Bounds,
@@ -133,8 +132,8 @@ impl<'a> Tests<'a> {
     fn holds(&mut self, program: &'a Program) -> Result<bool, EvaluationError> {
         if program.reads_input && self.data.is_none() {
             let input = self.input.as_ref().map_err(EvaluationError::new)?;
-            let parsed = input.as_ref().map(|it| read_any(it, self.bounds.memory.input_max())).transpose()?;
-            self.data = Some(parsed.map_or(JValue::Undefined, |(data, _)| data));
+            let parsed = input.as_ref().map(|it| read(it, self.bounds.memory.input_max())).transpose()?;
+            self.data = Some(parsed.unwrap_or_else(|| JValue::Undefined.into()));
         }
         if let Some(comparison @ Comparison { path, .. }) = program.comparison.as_deref() {
             if self.last_path.as_ref().is_none_or(|(last, _)| **last != path.ast) {
@@ -152,7 +151,8 @@ impl<'a> Tests<'a> {
     }
 
     fn evaluate(&self, program: &Program, on_input: bool) -> Result<JValue, EvaluationError> {
-        let data = self.data.as_ref().filter(|_| on_input).unwrap_or(&JValue::Null);
+        let nothing = JValue::Null.into();
+        let data = self.data.as_ref().filter(|_| on_input).unwrap_or(&nothing);
         evaluate_on(program, data, &self.variables, self.bounds, self.cancel.clone())
     }
 }

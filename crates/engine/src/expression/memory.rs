@@ -18,6 +18,8 @@ pub(super) const MEMBER: u64 = 56;
 pub(super) const STRING: u64 = 24;
 pub(super) const ARRAY: u64 = 128;
 pub(super) const OBJECT: u64 = 144;
+/// An object with one member, whose name begins with a mark.
+pub(super) const LONG_NUMBER: u64 = OBJECT + MEMBER + VALUE + ARRAY + 40;
 
 /// By these sizes no JSON text needs more for each of its bytes. `[[[]]]` comes closest.
 const PER_BYTE_MAX: u64 = (VALUE + ARRAY) / 2;

@@ -10,7 +10,7 @@ use jsonata_core::{evaluator::EvaluatorError, value::JValue};
 use super::EvaluationError;
 use crate::json;
 
-static MARK: LazyLock<String> = LazyLock::new(|| format!("{:032x}", rand::random::<u128>()));
+pub(super) static MARK: LazyLock<String> = LazyLock::new(|| format!("{:032x}", rand::random::<u128>()));
 
 /// Implements `$rawJson`.
 pub(super) fn mark(arguments: &[JValue]) -> Result<JValue, EvaluatorError> {

@@ -63,13 +63,25 @@ pub(super) fn prepare(source: &str, ast: &mut AstNode) -> Vec<&'static Checked> 
 
 /// Binds the names of `functions` to their checked forms.
 pub(super) fn bind(functions: &[&Checked], context: &mut Context) -> Result<(), EvaluatorError> {
-    for checked in functions {
-        let Some(function) = &*checked.function else { continue };
-        let mut own = Context::new();
-        own.bind(format!("queuebox_{}", checked.name), JValue::Builtin { name: checked.name.into() });
-        context.bind(checked.name.to_owned(), Evaluator::with_context(own).evaluate(function, &JValue::Undefined)?);
-    }
+    functions.iter().try_for_each(|checked| bind_wrapper(checked.name, checked.function.as_ref(), context))
+}
+
+/// Binds the name of a built-in function to `wrapper`, which can call the original as `$queuebox_NAME`.
+pub(super) fn bind_wrapper(name: &str, wrapper: Option<&AstNode>, context: &mut Context) -> Result<(), EvaluatorError> {
+    let Some(wrapper) = wrapper else { return Ok(()) };
+    let mut own = Context::new();
+    own.bind(format!("queuebox_{name}"), JValue::Builtin { name: name.into() });
+    context.bind(name.to_owned(), Evaluator::with_context(own).evaluate(wrapper, &JValue::Undefined)?);
     Ok(())
+}
+
+/// Whether the node is `&`, or the call that has replaced it.
+pub(super) fn is_concatenation(node: &AstNode) -> bool {
+    match node {
+        AstNode::Binary { op, .. } => matches!(op, BinaryOp::Concatenate),
+        AstNode::Function { name, .. } => name == CONCATENATE,
+        _ => false,
+    }
 }
 
 /// Adds the functions that a changed expression calls. They set `exceeded` when they refuse a string above `max` bytes.

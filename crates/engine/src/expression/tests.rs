@@ -38,7 +38,7 @@ proptest! {
     fn a_document_survives_the_library(document in document()) {
         let text = document.to_string();
         let read = read(text.as_bytes(), u64::MAX).unwrap();
-        let written = write(&read, Bounds::default()).unwrap();
+        let written = write(&read.value, Bounds::default()).unwrap();
         let again: Value = serde_json::from_slice(&written).unwrap();
         prop_assert!(same(&again, &document), "{} became {}", document, again);
     }
@@ -153,10 +153,6 @@ async fn transform_limits() {
     assert!(nested.as_ref().unwrap_err().contains("deeper than 100 levels"), "{nested:?}");
     let many = eval_within(Bounds::default(), "[1..5000000]", "{}").await;
     assert!(many.is_err(), "{many:?}");
-    for number in ["12345678901234567890", "0.12345678901234567890123", "1e400"] {
-        let changed = eval("$.n", &format!(r#"{{"n":1,"other":[{number}]}}"#)).await;
-        assert!(changed.as_ref().unwrap_err().contains(number), "{changed:?}");
-    }
 }
 
 /// `$holdUp(MILLISECONDS)` takes time but no processor, like a thread that waits for its turn on a busy machine.
@@ -330,7 +326,7 @@ fn checked_strings_are_those_of_the_library() {
         "$replace(s, '', 'x')",
     ] {
         let ast = jsonata_core::parser::parse(source).unwrap();
-        let expected = Evaluator::new().evaluate(&ast, &read(input.as_bytes(), u64::MAX).unwrap());
+        let expected = Evaluator::new().evaluate(&ast, &read(input.as_bytes(), u64::MAX).unwrap().value);
         assert_eq!(in_small_worker(source, input).ok(), expected.ok(), "{source}");
     }
 }

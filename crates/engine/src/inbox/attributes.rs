@@ -171,7 +171,15 @@ impl Reader {
             (in_header, _) => Ok(in_header),
         };
         let key_error = before_path.as_ref().err().cloned();
-        let with_key = self.key(config, received, before_path.ok().flatten().or(key), default_id);
+        let before_path = before_path.ok().flatten();
+        let is_computed = before_path.is_some() && header(&config.idempotency_key).is_none();
+        let mut with_key = self.key(config, received, before_path.or_else(|| key.clone()), default_id.clone());
+        // Up to 0.3, the expression failed for such a body, which then got the key of the next origin.
+        if is_computed && config.kind.is_broker() && json::has_long_number(&received.body) {
+            let next = self.key(config, received, key, default_id);
+            let former = next.former_key.or_else(|| Some((next.idempotency_key?, next.key_origin)));
+            with_key.former_key = former.filter(|(key, _)| with_key.idempotency_key.as_ref() != Some(key));
+        }
 
         let aggregate_id = match header(&config.aggregate_id).filter(|_| header_first) {
             Some(value) => Some(value),

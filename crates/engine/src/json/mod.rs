@@ -12,7 +12,7 @@ mod path;
 mod scan;
 
 pub use path::{Path, PathError, values_at};
-pub use scan::{Limits, NumberRule, Scalar, Sink, Text, Unusable, scan};
+pub use scan::{Limits, Scalar, Sink, Text, Unusable, scan};
 
 /// True when `digits`, the text of a JSON number, is the same number after a trip through a double: the shortest text of the
 /// double has the same value. `1.10` survives, `0.12345678901234567890123` and `12345678901234567890` do not.
@@ -28,6 +28,31 @@ pub fn survives_double(digits: &str) -> bool {
     }
 }
 
+/// Whether a JSON text has a number that a double would change.
+pub fn has_long_number(text: &[u8]) -> bool {
+    struct Found(bool);
+    impl Sink<'_> for Found {
+        fn name(&mut self, _: Text<'_>) {}
+        fn scalar(&mut self, value: Scalar<'_>) {
+            self.0 |= matches!(value, Scalar::Number(digits) if !survives_double(digits));
+        }
+        fn open(&mut self, _: bool) {}
+        fn close(&mut self, _: bool) {}
+    }
+    let mut found = Found(false);
+    scan(text, Limits::default(), &mut found).is_ok() && found.0
+}
+
+/// Compares the values of two JSON numbers exactly.
+pub fn compare_numbers(left: &str, right: &str) -> std::cmp::Ordering {
+    let (left, right) = (Decimal::of(left), Decimal::of(right));
+    match (left.negative, right.negative) {
+        (false, false) => left.magnitude().cmp(&right.magnitude()),
+        (true, true) => right.magnitude().cmp(&left.magnitude()),
+        _ => right.negative.cmp(&left.negative),
+    }
+}
+
 /// A decimal number without its leading and trailing zeros: `digits × 10^exponent`.
 #[derive(PartialEq, Eq)]
 struct Decimal {
@@ -37,6 +62,12 @@ struct Decimal {
 }
 
 impl Decimal {
+    /// The place of the first digit, which zero lacks, and the digits.
+    fn magnitude(&self) -> (Option<i64>, &[u8]) {
+        let count = i64::try_from(self.digits.len()).ok().filter(|count| *count > 0);
+        (count.map(|count| self.exponent.saturating_add(count)), &self.digits)
+    }
+
     fn of(text: &str) -> Self {
         let (mantissa, exponent) = match text.find(['e', 'E']) {
             Some(at) => (&text[..at], text[at + 1..].parse::<i64>().unwrap_or(i64::from(i32::MAX))),
@@ -111,6 +142,13 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn numbers_compare_as_their_doubles_do(left in -1e6..1e6_f64, right in -1e6..1e6_f64, scale in -9..9) {
+            for right in [right * 10_f64.powi(scale), left, 0.0] {
+                prop_assert_eq!(Some(compare_numbers(&left.to_string(), &format!("{right:e}"))), left.partial_cmp(&right));
+            }
+        }
+
         #[test]
         fn a_double_survives_itself(double in proptest::num::f64::NORMAL | proptest::num::f64::ZERO) {
             let (scientific, plain) = (format!("{double:e}"), double.to_string());

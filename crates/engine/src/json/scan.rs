@@ -7,24 +7,12 @@ use std::borrow::Cow;
 pub struct Limits {
     /// Deepest nesting: 100, on MariaDB 31 (contract 6.4).
     pub depth_max: u32,
-    /// Which numbers are stored unchanged.
-    pub numbers: NumberRule,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { depth_max: 100, numbers: NumberRule::AllDigits }
+        Self { depth_max: 100 }
     }
-}
-
-/// Which numbers a database stores unchanged (contract 2.4).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum NumberRule {
-    /// All of them.
-    #[default]
-    AllDigits,
-    /// 64-bit integers and what survives a double (MySQL 8).
-    IntegerOrDouble,
 }
 
 /// Why a text cannot be used. The sentences are answered to senders.
@@ -47,12 +35,6 @@ pub enum Unusable {
     TooDeep {
         /// The limit.
         depth_max: u32,
-    },
-    /// The database would change a number.
-    #[error("the database would change the number {digits}: send it as a string")]
-    NumberChanges {
-        /// As received, cut to 40 characters.
-        digits: String,
     },
 }
 
@@ -303,28 +285,18 @@ impl<'a> Scanner<'a> {
             Some(b'0') => self.at += 1,
             _ => self.digits()?,
         }
-        let mut is_integer = true;
         if self.peek() == Some(b'.') {
-            is_integer = false;
             self.at += 1;
             self.digits()?;
         }
         if let Some(b'e' | b'E') = self.peek() {
-            is_integer = false;
             self.at += 1;
             if let Some(b'+' | b'-') = self.peek() {
                 self.at += 1;
             }
             self.digits()?;
         }
-        let digits = &self.text[start..self.at];
-        if self.limits.numbers == NumberRule::IntegerOrDouble
-            && !(is_integer && (digits.parse::<i64>().is_ok() || digits.parse::<u64>().is_ok()))
-            && !super::survives_double(digits)
-        {
-            self.note(Unusable::NumberChanges { digits: digits.chars().take(40).collect() });
-        }
-        Ok(digits)
+        Ok(&self.text[start..self.at])
     }
 
     /// One digit or more.

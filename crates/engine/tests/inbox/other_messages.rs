@@ -135,7 +135,7 @@ async fn another_body_of_the_same_sender_stays_doubtful() {
 #[tokio::test(start_paused = true)]
 async fn a_sender_does_not_make_a_key_from_the_body_new() {
     let in_body = |kind| world(with(comparing(kind), |it| it.idempotency_key.header = None));
-    // Whoever has captured a signed webhook can add any header to it.
+    // An attacker who has captured a signed webhook can add any header to it.
     for (world, key) in [(in_body(SourceKind::Http), "7"), (in_body(SourceKind::Kafka), "other")] {
         for sender in ["north", "south"] {
             world.admit(forwarded(sender, key, r#"{"id":7}"#, "")).await;
@@ -216,6 +216,21 @@ async fn a_message_that_0_3_stored_under_the_default_path_is_a_repeat() {
         world.admit(event(1, "cancelled")).await;
         assert_eq!(codes(&world), ["pending", other_event]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn body_whose_long_number_failed_the_key_expression_of_0_3_is_recognized() {
+    let body = r#"{"id":7,"event":"e1","order":820982911946154508}"#;
+    let world = world(with(comparing(SourceKind::Kafka), |it| {
+        it.idempotency_key.paths.clear();
+        it.idempotency_key.expression = Some(Expression::compile("event & '/' & order").unwrap());
+        it.settings.had_default_key_path = true;
+    }));
+    stored_by_0_3(&world, "7", body, &digest(body), json!({}));
+    assert_eq!(world.admit(record(0, body, &[])).await, Admission::Duplicate);
+    world.admit(record(1, &body.replace("e1", "e2"), &[])).await;
+    assert_eq!(codes(&world), ["pending"; 2]);
+    assert_eq!(world.inbox.rows()[1].row.idempotency_key, "e2/820982911946154508");
 }
 
 #[tokio::test(start_paused = true)]

@@ -80,27 +80,12 @@ fn check_drop(checker: &Checker<'_>, at: &str, spec: &RouteSpec) {
     }
 }
 
-/// A condition sees long numbers of the payload as strings, so a comparison with a long number would never be true.
 fn check_condition(checker: &Checker<'_>, at: &str, when: &str) {
     checker.expression(at, when, crate::check::variables::OF_CONDITION);
     let code: String = when.split_whitespace().collect();
     if code.contains("$now(") || code.contains("$millis(") {
         let hint = "to keep old messages from being sent, set maxAge of the Destination";
         checker.warning(at, format!("reads the clock, but is tested only once, when a message is first due; {hint}"));
-    }
-    let (mut quote, mut is_escaped, mut digits) = (None, false, 0);
-    for character in when.chars() {
-        match quote {
-            Some(_) if is_escaped => is_escaped = false,
-            Some(_) if character == '\\' => is_escaped = true,
-            Some(open) => quote = Some(open).filter(|open| *open != character),
-            None => quote = Some(character).filter(|open| matches!(open, '"' | '\'' | '`')),
-        }
-        digits = if quote.is_none() && character.is_ascii_digit() { digits + 1 } else { 0 };
-        if digits > 15 {
-            let hint = "compare strings, as in $string(id) = \"1234567890123456789\"";
-            return checker.error(at, format!("must not contain a number with more than 15 digits; {hint}"));
-        }
     }
 }
 

@@ -10,12 +10,9 @@ use super::{
     candidate::{Candidate, Role},
     prepare::Prepared,
 };
-use crate::{
-    inbox::attributes::Attributes,
-    json::{Limits, NumberRule},
-};
+use crate::{inbox::attributes::Attributes, json::Limits};
 
-const NO_LIMITS: Limits = Limits { depth_max: u32::MAX, numbers: NumberRule::AllDigits };
+const NO_LIMITS: Limits = Limits { depth_max: u32::MAX };
 
 impl SourceIntake {
     /// The attributes of a message, as far as its body lets them be read.

@@ -56,17 +56,6 @@ fn a_million_levels_overflow_nothing() {
     assert_eq!(check(&nested(1_000_000)), Err(Unusable::TooDeep { depth_max: 100 }));
 }
 
-#[test]
-fn mysql_refuses_numbers_that_it_would_change() {
-    let limits = Limits { numbers: NumberRule::IntegerOrDouble, ..Limits::default() };
-    for number in ["18446744073709551615", "-9223372036854775808", "1.10", "1e3"] {
-        assert_eq!(scan(number.as_bytes(), limits, &mut ()), Ok(()), "{number}");
-    }
-    for number in ["18446744073709551616", "0.12345678901234567890123", "1e400"] {
-        assert!(matches!(scan(number.as_bytes(), limits, &mut ()), Err(Unusable::NumberChanges { .. })), "{number}");
-    }
-}
-
 /// Collects every name and text that the scan meets.
 #[derive(Default)]
 struct Texts(Vec<String>);

@@ -1,0 +1,134 @@
+//! Carries a *long number*, which is one that a double would change, through an expression.
+//!
+//! The library's numbers are doubles. So a long number is an object there, whose only name is a random mark and the digits.
+//! Copying keeps it, and whatever would compute with it fails, because it is not a number. For an input that has one, the
+//! expression is changed so that comparisons, `&`, `$string`, `$number` and `$type` know it.
+
+use std::{cmp::Ordering, sync::LazyLock};
+
+use jsonata_core::{
+    ast::{AstNode, BinaryOp},
+    evaluator::{Context, Evaluator, EvaluatorError},
+    parser::parse,
+    value::JValue,
+};
+
+use super::{raw_json, strings};
+use crate::json;
+
+/// It begins with the mark of `$rawJson`, so a result that has it as text is refused.
+static MARK: LazyLock<String> = LazyLock::new(|| format!("{}#", *raw_json::MARK));
+
+const IS_LONG: &str = "queueboxIsLong";
+const SPELL_OUT: &str = "queueboxSpellOut";
+const AS_STRING: &str = "queueboxAsString";
+const COMPARE: &str = "queueboxCompare";
+
+/// Built-in functions, and what replaces them. `$map` passes an index as the second argument.
+static WRAPPERS: LazyLock<[(&str, Option<AstNode>); 3]> = LazyLock::new(|| {
+    [
+        ("string", "function($v, $pretty)<x-x?:s>{ $queueboxSpellOut($queuebox_string($v, $pretty = true)) }"),
+        ("number", "function($v)<x-:x>{ $queueboxIsLong($v) ? $v : $queuebox_number($v) }"),
+        ("type", "function($v){ $queueboxIsLong($v) ? 'number' : $queuebox_type($v) }"),
+    ]
+    .map(|(name, source)| (name, parse(source).ok()))
+});
+
+pub(super) const ADVICE: &str = "the input has a number with more digits than a double holds, which an expression can \
+                                 only copy or compare; to round it, write $number($string(x))";
+
+/// The value for a long number. Its empty array gives `*` and `**` nothing to find.
+pub(super) fn carry(digits: &str) -> JValue {
+    JValue::object([(format!("{}{digits}", *MARK), JValue::array(Vec::new()))].into_iter().collect())
+}
+
+/// The digits of a value, if it is a long number.
+pub(super) fn digits(value: &JValue) -> Option<&str> {
+    let JValue::Object(members) = value else { return None };
+    members.keys().next()?.strip_prefix(MARK.as_str())
+}
+
+/// Returns the expression for inputs with long numbers. Its evaluation needs [`bind`] and [`register`].
+pub(super) fn adapt(ast: &AstNode) -> AstNode {
+    let take = |node: &mut AstNode| std::mem::replace(node, AstNode::Null);
+    let call = |name: &str, args| AstNode::Function { name: name.to_owned(), args, is_builtin: true };
+    let mut adapted = ast.clone();
+    let mut open = vec![&mut adapted];
+    while let Some(node) = open.pop() {
+        if strings::is_concatenation(node) {
+            *node = call(SPELL_OUT, vec![take(node)]);
+            if let AstNode::Function { args, .. } = node {
+                strings::push_children(&mut args[0], &mut open);
+            }
+            continue;
+        }
+        if let AstNode::Binary { op, lhs, rhs } = node {
+            use BinaryOp::{Equal, GreaterThan, GreaterThanOrEqual, In, LessThan, LessThanOrEqual, NotEqual};
+            if matches!(op, Equal | NotEqual | In) {
+                **lhs = call(AS_STRING, vec![take(lhs)]);
+                **rhs = call(AS_STRING, vec![take(rhs)]);
+            } else if matches!(op, LessThan | LessThanOrEqual | GreaterThan | GreaterThanOrEqual) {
+                **lhs = call(COMPARE, vec![take(lhs), take(rhs)]);
+                **rhs = AstNode::Number(0.0);
+            }
+        }
+        strings::push_children(node, &mut open);
+    }
+    adapted
+}
+
+pub(super) fn bind(context: &mut Context) -> Result<(), EvaluatorError> {
+    WRAPPERS.iter().try_for_each(|(name, wrapper)| strings::bind_wrapper(name, wrapper.as_ref(), context))
+}
+
+pub(super) fn register(evaluator: &mut Evaluator) -> Result<(), EvaluatorError> {
+    fn argument(arguments: &[JValue], index: usize) -> &JValue {
+        arguments.get(index).unwrap_or(&JValue::Undefined)
+    }
+    evaluator.register_fn(IS_LONG, |all: &[JValue]| Ok(JValue::Bool(digits(argument(all, 0)).is_some())))?;
+    evaluator.register_fn(SPELL_OUT, |all: &[JValue]| Ok(spell_out(argument(all, 0))))?;
+    evaluator.register_fn(AS_STRING, |all: &[JValue]| Ok(as_string(argument(all, 0))))?;
+    evaluator.register_fn(COMPARE, |all: &[JValue]| compare(argument(all, 0), argument(all, 1)))
+}
+
+/// Replaces each `{"MARK123":[]}` that the library has written into a string by its digits.
+fn spell_out(value: &JValue) -> JValue {
+    let Some(text) = value.as_str().filter(|text| text.contains(MARK.as_str())) else { return value.clone() };
+    let mut parts = text.split(MARK.as_str());
+    let mut spelled = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let digits = part.split('"').next().unwrap_or_default();
+        let (Some(begin), Some((_, rest))) = (spelled.rfind('{'), part.split_once('}')) else { return value.clone() };
+        spelled.truncate(begin);
+        spelled.push_str(digits);
+        spelled.push_str(rest);
+    }
+    JValue::string(spelled)
+}
+
+/// An operand of `=` or `in`. No double equals a long number, so users compare it with a string.
+fn as_string(value: &JValue) -> JValue {
+    let one = |value: &JValue| digits(value).map_or_else(|| value.clone(), JValue::string);
+    match value {
+        JValue::Array(items) if items.iter().any(|item| digits(item).is_some()) => {
+            JValue::array(items.iter().map(one).collect())
+        }
+        other => one(other),
+    }
+}
+
+/// -1, 0 or 1, by the rules of `<`.
+fn compare(left: &JValue, right: &JValue) -> Result<JValue, EvaluatorError> {
+    let number = |value: &JValue| digits(value).map(str::to_owned).or_else(|| Some(format!("{:e}", value.as_f64()?)));
+    let order: Option<Ordering> = match (left, right) {
+        (JValue::Undefined, _) | (_, JValue::Undefined) => return Ok(JValue::Undefined),
+        (JValue::String(left), JValue::String(right)) => Some(left.cmp(right)),
+        (JValue::Number(left), JValue::Number(right)) => left.partial_cmp(right),
+        _ => number(left).zip(number(right)).map(|(left, right)| json::compare_numbers(&left, &right)),
+    };
+    let mismatch = || EvaluatorError::EvaluationError("T2010: < and > need two numbers or two strings".to_owned());
+    order.map(|order| JValue::Number(f64::from(order as i8))).ok_or_else(mismatch)
+}
+
+#[cfg(test)]
+mod tests;
