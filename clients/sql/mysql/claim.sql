@@ -88,9 +88,10 @@ UPDATE JSON_TABLE(@queuebox_claim, '$[*]' COLUMNS (
        i.claimed_at = UTC_TIMESTAMP(6),
        i.lease_expires_at = TIMESTAMPADD(MICROSECOND, :lease_ms * 1000, UTC_TIMESTAMP(6));
 
--- 3. Reads it back.
-SELECT i.id, i.source, i.idempotency_key, i.aggregate_id, i.event_type, i.payload, i.headers, i.correlation_id, i.consumption,
-       i.crashes, i.trace_parent, i.topic,
+-- 3. Reads it back. If MySQL has changed a number of `payload`, `payload_bytes` has the JSON as it was received.
+SELECT i.id, i.source, i.idempotency_key, i.aggregate_id, i.event_type,
+       CONVERT(COALESCE(i.payload_bytes, CONVERT(i.payload USING utf8mb4)) USING utf8mb4) AS payload,
+       i.headers, i.correlation_id, i.consumption, i.crashes, i.trace_parent, i.topic,
        i.state, i.created_at, i.processed_at, i.scheduled_at, i.attempt, i.last_error, i.claimed_at, i.lease_expires_at, i.claim_token
   FROM JSON_TABLE(@queuebox_claim, '$[*]' COLUMNS (
            id CHAR(36) CHARACTER SET ascii COLLATE ascii_general_ci PATH '$[0]')) c

@@ -17,12 +17,13 @@ async fn digits_arrive_as_they_were(kind: Kind) {
     world.db.insert(OutboxRow::new("order", 1).payload(BODY)).await;
     for request in world.receiver.wait_for(2, PATIENCE).await {
         let body = request.text();
-        // MySQL keeps a number as a 64-bit integer or a double.
-        let decimals =
-            if kind == Kind::Mysql { ["0.12345678901234568", "1.1"] } else { ["0.12345678901234567890123", "1.10"] };
-        for digits in
-            ["12345678901234567890", "18446744073709551615", "-9223372036854775808"].into_iter().chain(decimals)
-        {
+        for digits in [
+            "12345678901234567890",
+            "18446744073709551615",
+            "-9223372036854775808",
+            "0.12345678901234567890123",
+            "1.10",
+        ] {
             assert!(body.contains(digits), "{digits} in {body}");
         }
     }

@@ -436,17 +436,11 @@ async fn payload_keeps_its_digits(kind: Kind) {
     let request = world.receiver.wait_for(1, PATIENCE).await.remove(0);
     // Numbers are compared as they are written: serde_json keeps their text here.
     let (sent, got): (Value, Value) = (serde_json::from_str(body).unwrap(), request.json());
-    if kind == Kind::Mysql {
-        // It keeps a number as a 64-bit integer or a double.
-        assert_eq!((&got["list"], &got["text"]), (&sent["list"], &sent["text"]));
-        assert_eq!((got["id"].as_f64(), got["amount"].as_f64()), (sent["id"].as_f64(), sent["amount"].as_f64()));
-    } else {
-        assert_eq!(got, sent);
-        assert!(
-            request.text().contains("12345678901234567890123")
-                && request.text().contains("0.1000000000000000055511151231257827")
-        );
-    }
+    assert_eq!(got, sent);
+    assert!(
+        request.text().contains("12345678901234567890123")
+            && request.text().contains("0.1000000000000000055511151231257827")
+    );
     assert_eq!(request.header("x-idempotency-key"), "12345678901234567890123");
     world.finish().await;
 }

@@ -378,10 +378,11 @@ pub async fn long_values_are_refused_not_cut<H: StoreHarness>() {
 pub async fn inbox_payloads_keep_their_digits<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let fence = w.owner().await;
-    let digits = w.h.capabilities().long_number();
+    let digits = super::LONG_NUMBER;
     let payload = Bytes::from(format!(r#"{{"n": {digits}}}"#));
     let id = admit_one(&w, NewInboxRow { payload, ..message("s", "k") }).await;
-    assert!(inbox(&w, id, "payload").await.unwrap().contains(digits));
+    let shown = w.store.entry(queuebox_core::ports::Scope::Inbox, id, 1_000).await.unwrap().unwrap();
+    assert!(shown.payload.contains(digits), "{shown:?}");
     let forwarded = forward(id);
     assert_eq!(w.store.forward(&fence, std::slice::from_ref(&forwarded)).await.unwrap(), Default::default());
     match w.load(&fence, forwarded.outbox_id).await.payload {

@@ -49,18 +49,12 @@ pub use world::{Insert, RowState, World, everything, found_ids, ids, queues, set
 pub struct Capabilities {
     /// Two transactions may write at the same time, so that a lower `sequence` can commit after a higher one.
     pub concurrent_writers: bool,
-    /// Numbers keep all of their digits (contract 2.4; false on MySQL 8).
-    pub keeps_digits: bool,
     /// A text and the same with a blank behind it are two keys of the inbox. False on SQL Server, which refuses the second one (contract 2.4).
     pub keeps_blanks: bool,
 }
 
-impl Capabilities {
-    /// A number that a double would change and that this database must keep. All of them keep 64-bit integers.
-    fn long_number(&self) -> &'static str {
-        if self.keeps_digits { "12345678901234567890123456789.123456789012345678" } else { "1234567890123456789" }
-    }
-}
+/// A number that a double would change.
+const LONG_NUMBER: &str = "12345678901234567890123456789.123456789012345678";
 
 /// How the database of one test is set up.
 #[derive(Debug, Clone, Copy, Default)]

@@ -361,7 +361,7 @@ pub async fn outbox_keys_never_merge<H: StoreHarness>() {
 pub async fn outbox_payloads_keep_their_digits<H: StoreHarness>() {
     let w = World::<H>::start().await;
     let fence = w.owner().await;
-    let digits = w.h.capabilities().long_number();
+    let digits = super::LONG_NUMBER;
     let id = w.insert(Insert::default().payload(format!(r#"{{"n": {digits}}}"#))).await;
     match w.load(&fence, id).await.payload {
         Payload::Loaded(bytes) => assert!(String::from_utf8(bytes.to_vec()).unwrap().contains(digits)),

@@ -83,6 +83,7 @@ impl MysqlStore {
         findings.extend(findings::tables(self.notes(&actual, version).await));
         findings
             .extend(self.local_times(&self.local_columns(&actual)).await?.as_ref().map(queuebox_sql::hazards::finding));
+        findings.extend(self.examine_payload_type(&actual));
         let partitions = self.db.rows_once(PARTITIONS, Args::new().bind(self.names.outbox())).await?;
         findings.extend(findings::partitions(partitions.len()));
         // It would refuse the statements that show the rights.

@@ -143,7 +143,10 @@ impl PlainInsert<Mysql> for MysqlStore {
     const REPEATS_CONFLICTS: bool = true;
 
     async fn insert(&self, rows: &[(usize, &NewInboxRow)]) -> Result<(), Error> {
-        self.db.write(&self.sql(ADMIT), Args::new().bind(rows_json(rows)?)).await.map(drop)
+        let tables = self.tables.get();
+        let keeps_digits = !tables.layout.is_mariadb && tables.optional.has(queuebox_sql::optional::INBOX_BYTES);
+        let rows = rows_json(rows, keeps_digits)?;
+        self.db.write(&crate::statement(&tables, ADMIT), Args::new().bind(rows)).await.map(drop)
     }
 
     async fn stored(&self, rows: &[(usize, &NewInboxRow)]) -> Result<HashSet<(String, String)>, Error> {
@@ -213,12 +216,17 @@ impl MysqlStore {
     }
 }
 
-/// The parameter of [`ADMIT`].
-fn rows_json(rows: &[(usize, &NewInboxRow)]) -> Result<String, Error> {
+/// The parameter of [`ADMIT`]. With `keeps_digits`, JSON whose [numbers](crate::numbers) might change is stored as bytes too.
+fn rows_json(rows: &[(usize, &NewInboxRow)], keeps_digits: bool) -> Result<String, Error> {
     let mut values = Vec::with_capacity(rows.len());
     for (place, row) in rows {
         // The intake never lets another one through.
         let text = std::str::from_utf8(payload::json(row)).map_err(|error| sqlx::Error::Encode(error.into()))?;
+        let (content_type, bytes) = if keeps_digits && crate::numbers::may_change(text) {
+            (Some(payload::UNTYPED), Some(text.as_bytes()))
+        } else {
+            (payload::content_type(row), payload::bytes(row))
+        };
         values.push((
             place,
             row.id,
@@ -234,7 +242,7 @@ fn rows_json(rows: &[(usize, &NewInboxRow)]) -> Result<String, Error> {
             &row.trace_parent,
             &row.dead,
             &row.headers,
-            (payload::content_type(row), payload::bytes(row).map(|bytes| BASE64.encode(bytes))),
+            (content_type, bytes.map(|bytes| BASE64.encode(bytes))),
             text,
         ));
     }
@@ -258,7 +266,7 @@ impl Inbox for MysqlStore {
     }
 
     async fn prove_writable(&self) -> Result<(), Fault> {
-        self.db.write(&self.sql(ADMIT), Args::new().bind(rows_json(&[])?)).await?;
+        self.db.write(&self.sql(ADMIT), Args::new().bind(rows_json(&[], false)?)).await?;
         Ok(())
     }
 

@@ -21,6 +21,7 @@ mod insert;
 mod lanes;
 mod layout;
 mod local_times;
+mod numbers;
 mod outbox;
 mod pauses;
 mod place;

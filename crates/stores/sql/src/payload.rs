@@ -1,12 +1,13 @@
 //! How a payload is stored: JSON in `payload`, or bytes in `payload_bytes` with their `content_type`.
 //!
 //! `payload` cannot be NULL in QueueBox's tables, and two databases would rewrite a table to change that. So it holds JSON's
-//! `null` beside bytes, and a message without a payload has empty bytes and no content type.
+//! `null` beside bytes, and a received message without a payload has empty bytes and no content type.
 
 use queuebox_core::message::{Format, NewInboxRow, OCTET_STREAM, Payload};
 
-/// Stands for the content type of a value without one in a binary column `payload`. Applications also keep JSON in those.
-pub(crate) const UNTYPED: &str = "?";
+/// Stands for the content type of bytes that count as JSON if they are valid JSON. Those are the values without a type in a
+/// binary column `payload`, and JSON that is kept in `payload_bytes` because `payload` would change its numbers.
+pub const UNTYPED: &str = "?";
 
 /// The format as far as `{payload_format}` tells it: NULL for JSON, else the content type or an empty text.
 pub(crate) fn declared(cell: Option<String>) -> Format {

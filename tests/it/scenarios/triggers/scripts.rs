@@ -105,3 +105,16 @@ async fn the_owner_can_remove_what_an_administrator_has_added_on_postgres() {
     shop.run(&format!("SET ROLE {owner};\n{removal}")).await.unwrap();
     assert!(shop.list().await.is_empty());
 }
+
+#[tokio::test]
+async fn a_decimal_keeps_its_digits_on_mysql_and_mariadb() {
+    for server in [testkit::mysql().await, testkit::mariadb().await] {
+        let shop = Shop::on_server(server).await;
+        shop.world.migrate().await;
+        shop.world.db.execute("CREATE TABLE prices (id INT PRIMARY KEY, amount DECIMAL(30, 10))").await;
+        shop.trigger(&["prices", "--columns", "amount"]).await;
+        shop.world.db.execute("INSERT INTO prices VALUES (1, 12345678901234567890.0123456789)").await;
+        let row = shop.world.db.row("SELECT CONCAT('text ', payload) AS stored_text FROM outbox").await;
+        assert!(text(&row, "stored_text").contains("12345678901234567890.0123456789"), "{row}");
+    }
+}

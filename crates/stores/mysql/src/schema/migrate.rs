@@ -22,6 +22,7 @@ use crate::{
     MysqlStore,
     db::{Args, Conn},
     error::Error,
+    numbers::PAYLOAD_AS_TEXT,
     row_reader::RowReader,
 };
 
@@ -74,8 +75,17 @@ pub fn creation_statements(names: &Names, is_mariadb: bool) -> Vec<String> {
 }
 
 fn rendered(names: &Names, templates: &[String], words: &[Condition]) -> Vec<String> {
-    let render = |sql: &String| names.render(sql, words).trim().trim_end_matches(';').trim().to_owned();
-    templates.iter().map(render).filter(|sql| !one_line(sql).is_empty()).collect()
+    let render = |sql: &str| names.render(sql, words).trim().trim_end_matches(';').trim().to_owned();
+    let mut statements = Vec::new();
+    for template in templates {
+        statements.push(render(template));
+        let is_new = words.contains(&Condition::NewOutbox) && template.contains("CREATE TABLE IF NOT EXISTS {outbox}");
+        if is_new && !words.contains(&Condition::Mariadb) {
+            statements.push(render(PAYLOAD_AS_TEXT));
+        }
+    }
+    statements.retain(|sql| !one_line(sql).is_empty());
+    statements
 }
 
 impl MysqlStore {

@@ -1,7 +1,11 @@
 //! What ORMs write, and what `queuebox doctor` says about indexes that users made.
 
 use queuebox_conformance::store::{Insert, StoreHarness, found_ids, ids};
-use queuebox_core::{Uuid, ports::schema::Level};
+use queuebox_core::{
+    Uuid,
+    message::NewInboxRow,
+    ports::{Scope, history::Edit, schema::Level},
+};
 use queuebox_testkit::MySql;
 
 use crate::harness::{on_both, world};
@@ -25,6 +29,32 @@ async fn an_id_without_hyphens_keeps_its_value_and_its_place(server: MySql) {
 
     let other = "INSERT INTO outbox (id, topic, payload) VALUES (REPEAT('z', 32), 't', '1')";
     assert!(w.h.server.try_sql(&w.h.database, other).await.is_err(), "other ids fail the insert");
+}
+
+async fn doctor_says_how_an_earlier_outbox_keeps_all_digits(server: MySql) {
+    const NUMBER: &str = "12.345678901234567891";
+    let w = world(server).await;
+    let finding = async || w.store.examine().await.unwrap().into_iter().find(|it| it.check == "numbers");
+    assert!(finding().await.is_none());
+    w.h.execute("ALTER TABLE outbox MODIFY payload JSON NOT NULL").await;
+    assert_eq!(finding().await.is_some(), !w.h.is_mariadb);
+    if let Some(fix) = finding().await.and_then(|it| it.fix) {
+        w.h.execute(fix.split_once(": ").unwrap().1).await;
+    }
+    assert!(finding().await.is_none());
+    w.insert(Insert::default().payload(NUMBER.to_owned())).await;
+    assert_eq!(w.h.query("SELECT CAST(payload AS CHAR) FROM outbox").await, [[Some(NUMBER.to_owned())]]);
+    let invalid = "INSERT INTO outbox (topic, payload) VALUES ('t', '{')";
+    assert!(w.h.server.try_sql(&w.h.database, invalid).await.is_err());
+}
+
+async fn a_correction_replaces_a_payload_with_long_numbers(server: MySql) {
+    let w = world(server).await;
+    let row = NewInboxRow { payload: "[12.345678901234567891]".into(), dead: Some("test".into()), ..queuebox_conformance::store::inbox::message("s", "k") };
+    w.store.admit(std::slice::from_ref(&row)).await.unwrap();
+    let correction = Edit::Correct { payload: Some("[2]"), headers: None };
+    assert!(w.store.edit(Scope::Inbox, row.id, correction).await.unwrap());
+    assert_eq!(w.store.entry(Scope::Inbox, row.id, 1_000).await.unwrap().unwrap().payload, "[2]");
 }
 
 async fn an_index_with_the_right_name_and_wrong_columns_is_named(server: MySql) {
@@ -71,7 +101,9 @@ async fn a_young_transaction_is_not_old_in_another_zone(server: MySql) {
 
 on_both!(
     shared: doctor_says_how_an_earlier_table_accepts_ids_without_hyphens,
+    a_correction_replaces_a_payload_with_long_numbers,
     a_young_transaction_is_not_old_in_another_zone,
+    doctor_says_how_an_earlier_outbox_keeps_all_digits,
     an_id_without_hyphens_keeps_its_value_and_its_place,
     an_index_with_the_right_name_and_wrong_columns_is_named,
 );

@@ -23,7 +23,7 @@ pub struct MysqlHarness<const MARIADB: bool = false> {
     pub server: MySql,
     pub database: String,
     pub setup: Setup,
-    is_mariadb: bool,
+    pub is_mariadb: bool,
     /// A connection that no statement uses now.
     idle: Mutex<Option<MySqlConnection>>,
 }
@@ -152,7 +152,7 @@ impl<const MARIADB: bool> StoreHarness for MysqlHarness<MARIADB> {
 
     fn capabilities(&self) -> Capabilities {
         // MySQL 8 keeps a number as a 64-bit integer or a double only.
-        Capabilities { concurrent_writers: true, keeps_digits: self.is_mariadb, keeps_blanks: true }
+        Capabilities { concurrent_writers: true, keeps_blanks: true }
     }
 
     fn dialect(&self) -> &'static dyn Dialect {

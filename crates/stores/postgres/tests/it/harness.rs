@@ -127,7 +127,7 @@ impl StoreHarness for PostgresHarness {
     }
 
     fn capabilities(&self) -> Capabilities {
-        Capabilities { concurrent_writers: true, keeps_digits: true, keeps_blanks: true }
+        Capabilities { concurrent_writers: true, keeps_blanks: true }
     }
 
     fn dialect(&self) -> &'static dyn Dialect {

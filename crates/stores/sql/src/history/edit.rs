@@ -8,6 +8,7 @@ use queuebox_core::{
 use super::{HistoryStore, name_and_alias};
 use crate::{
     Condition,
+    optional::{INBOX_BYTES, OUTBOX_BYTES},
     portable::{Statement, Value},
 };
 
@@ -61,6 +62,10 @@ fn statement<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>)
                     "{as_json {?}}"
                 };
                 sets.push(format!("{{{t}.{column}}} = {value}"));
+                // The old JSON may also be there, to keep its digits.
+                if column == "payload" && tables.optional.has(if t == "o" { OUTBOX_BYTES } else { INBOX_BYTES }) {
+                    sets.push(format!("{{{t}.payload_bytes}} = NULL"));
+                }
             }
             let condition = if matches!(edit, Edit::TryNow { .. }) {
                 let is_later = if t == "o" && !sets.is_empty() { " AND {o.scheduled_at} > {soon}" } else { "" };

@@ -97,6 +97,7 @@ impl<const RENAMED: bool> Harness<RENAMED> {
         for (_, statement) in Migration::statements(&file) {
             sqlx::query(AssertSqlSafe(statement)).execute(&mut connection).await.unwrap();
         }
+        sqlx::query("ALTER TABLE queuebox_worker ADD COLUMN health TEXT").execute(&mut connection).await.unwrap();
     }
 }
 
@@ -162,7 +163,7 @@ impl<const RENAMED: bool> StoreHarness for Harness<RENAMED> {
     }
 
     fn capabilities(&self) -> Capabilities {
-        Capabilities { concurrent_writers: false, keeps_digits: true, keeps_blanks: true }
+        Capabilities { concurrent_writers: false, keeps_blanks: true }
     }
 
     fn dialect(&self) -> &'static dyn Dialect {

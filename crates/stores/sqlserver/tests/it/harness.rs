@@ -154,7 +154,7 @@ impl<const HAS_VERSIONS: bool> StoreHarness for Harness<HAS_VERSIONS> {
 
     fn capabilities(&self) -> Capabilities {
         // Without versions a row is not read while an earlier one of its key is uncommitted; `locks` tests that.
-        Capabilities { concurrent_writers: HAS_VERSIONS, keeps_digits: true, keeps_blanks: false }
+        Capabilities { concurrent_writers: HAS_VERSIONS, keeps_blanks: false }
     }
 
     fn dialect(&self) -> &'static dyn Dialect {
