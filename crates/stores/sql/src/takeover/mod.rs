@@ -93,7 +93,6 @@ pub fn demand_message(
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
 }
 
-/// The values of `--topic`, `--key` and `--key-header` stand in statements, so they may have nothing that needs escaping.
 /// Messages without a key have no order, so users must choose between that and one order for all.
 fn unchosen_order(takeover: &Takeover, names: &Names, has_column: impl Fn(&str) -> bool) -> Option<String> {
     let (table, name) = (names.outbox(), names.outbox_column("key"));
@@ -110,6 +109,7 @@ fn unchosen_order(takeover: &Takeover, names: &Names, has_column: impl Fn(&str) 
     }
 }
 
+/// The values of `--topic`, `--key` and `--key-header` stand in statements, so they may have nothing that needs escaping.
 fn demand_options(takeover: &Takeover, names: &Names, has_column: impl Fn(&str) -> bool) -> Result<(), String> {
     for (option, value, column) in [
         ("--topic", &takeover.topic, "topic"),
