@@ -4,6 +4,7 @@ use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use async_nats::{
     HeaderMap,
+    client::FlushError,
     jetstream::{
         self, ErrorCode,
         context::{PublishError, PublishErrorKind},
@@ -329,19 +330,27 @@ impl Message {
         }
     }
 
-    /// Without JetStream: waits until the message is written.
+    /// Without JetStream: waits until the message is written, and [not denied](crate::subjects).
     async fn write(mut self, link: &Link, deadline: Instant, given: Duration) -> Result<(), Error> {
-        let headers = std::mem::take(&mut self.headers);
+        let (headers, mark) = (std::mem::take(&mut self.headers), link.subjects().mark());
         let handing_over = link.client.publish_with_headers(self.subject.clone(), headers, self.payload.clone());
         match timeout_at(deadline, handing_over).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(Error::NotSent(error.to_string())),
             Err(_) => return Err(Error::NotSent("the connection accepted no message in time".to_owned())),
         }
+        let is_allowed = async {
+            link.client.flush().await?;
+            Ok::<_, FlushError>(link.subjects().allows(&self.subject, mark, link.denial_wait.min(given / 2)).await)
+        };
         tokio::select! {
             biased;
-            flushed = timeout_at(deadline, link.client.flush()) => match flushed {
-                Ok(Ok(())) => Ok(()),
+            is_allowed = timeout_at(deadline, is_allowed) => match is_allowed {
+                Ok(Ok(true)) => Ok(()),
+                Ok(Ok(false)) => {
+                    let reason = Denied::Publish(self.subject.clone()).to_string();
+                    Err(Error::Forbidden { subject: self.subject, reason })
+                }
                 Ok(Err(error)) => Err(self.lost(&error.to_string())),
                 Err(_) => Err(Error::NoAck { subject: self.subject, after: given }),
             },

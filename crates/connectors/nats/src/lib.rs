@@ -23,6 +23,7 @@ mod login;
 mod look_up;
 mod permission;
 mod source;
+mod subjects;
 
 pub use config::{ConnectionConfig, DestinationConfig, Login, SourceConfig};
 pub use destination::NatsDestination;

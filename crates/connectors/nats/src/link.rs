@@ -29,6 +29,7 @@ use crate::{
     fault::Error,
     login::Credentials,
     permission::Denied,
+    subjects::Subjects,
 };
 
 /// Maximum number of publishes without acknowledgement in progress on one connection. More wait.
@@ -37,6 +38,9 @@ const UNACKNOWLEDGED_MAX: usize = 16_384;
 /// Maximum number of subjects remembered as forbidden.
 const FORBIDDEN_MAX: usize = 1000;
 
+/// How much longer than for the login a server may take to deny a message.
+const DENIAL_WAIT: Duration = Duration::from_millis(250);
+
 /// How long a clean close may take.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -44,6 +48,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Link {
     pub(crate) client: Client,
     pub(crate) context: Context,
+    /// How long a message to core NATS waits for its denial.
+    pub(crate) denial_wait: Duration,
     shared: Arc<Shared>,
 }
 
@@ -55,6 +61,7 @@ struct Shared {
     once: AtomicBool,
     /// What the server has denied, with its message.
     denials: watch::Sender<HashMap<Denied, String>>,
+    subjects: Subjects,
 }
 
 impl Link {
@@ -75,8 +82,9 @@ impl Link {
             let addresses = found.ok().and_then(Result::ok).map_or(1, Iterator::count);
             let limit = each / u32::try_from(addresses).unwrap_or(u32::MAX).max(1);
             let connecting = options(config, credentials.clone(), limit, shared.clone())?;
+            let began = Instant::now();
             match timeout_at(deadline, connecting.connect(server)).await {
-                Ok(Ok(client)) => return Ok(Self::on(client, config, shared, patience)),
+                Ok(Ok(client)) => return Ok(Self::on(client, config, shared, patience, began.elapsed())),
                 Ok(Err(error)) => last = refused(&error, config, &credentials, peer),
                 Err(_) => {
                     return Err(Error::Unreachable {
@@ -89,7 +97,13 @@ impl Link {
         Err(last)
     }
 
-    fn on(client: Client, config: &ConnectionConfig, shared: Arc<Shared>, patience: Duration) -> Self {
+    fn on(
+        client: Client,
+        config: &ConnectionConfig,
+        shared: Arc<Shared>,
+        patience: Duration,
+        login_took: Duration,
+    ) -> Self {
         shared.once.store(true, SeqCst);
         let context = ContextBuilder::new()
             .timeout(patience)
@@ -100,7 +114,7 @@ impl Link {
             Some(domain) => context.domain(domain).build(client.clone()),
             None => context.build(client.clone()),
         };
-        Self { client, context, shared }
+        Self { client, context, denial_wait: login_took + DENIAL_WAIT, shared }
     }
 
     /// Whether the link is still connected, as far as is known.
@@ -124,6 +138,10 @@ impl Link {
         let mut message = None;
         self.shared.denials.send_modify(|denials| message = denials.remove(&Denied::Publish(subject.to_owned())));
         message
+    }
+
+    pub(crate) fn subjects(&self) -> &Subjects {
+        &self.shared.subjects
     }
 
     /// Whether the user may not receive responses.
@@ -172,6 +190,9 @@ impl Shared {
 
     fn record(&self, denied: Denied, message: &str) {
         let is_deaf = denied == Denied::Subscribe;
+        if let Denied::Publish(subject) = &denied {
+            self.subjects.deny(subject);
+        }
         self.denials.send_modify(|denials| {
             if denials.len() >= FORBIDDEN_MAX {
                 denials.clear();

@@ -134,6 +134,30 @@ async fn without_jetstream_written_is_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_jetstream_a_forbidden_message_fails() {
+    let permissions =
+        "authorization { users: [ { user: app, password: x, permissions: { publish: [\"open.>\"] } } ] }\n";
+    let server = private_nats_with(permissions).await;
+    let mut config = support::destination(server.port(), "{{ topic }}");
+    config.settings.jetstream = false;
+    config.connection.settings.login =
+        queuebox_nats::Login::Password { username: "app".to_owned(), password: queuebox_nats::Secret::fixed("x") };
+    let destination = NatsDestination::new(config);
+    let publish = async |topic: String| {
+        let outcome = destination.publish(queuebox_core::ports::Delivery { topic, ..support::row(0) }).await;
+        outcome.map_err(|fault| fault.code.name().into_owned())
+    };
+    let forbidden = Err("forbidden".to_owned());
+    for _ in 0..2 {
+        let topics = ["secret.a", "open.a", "secret.a", "secret.b"].map(str::to_owned);
+        let outcomes = futures::future::join_all(topics.map(publish)).await;
+        assert_eq!(outcomes, [forbidden.clone(), Ok(()), forbidden.clone(), forbidden.clone()]);
+    }
+    let burst = futures::future::join_all((0..500).map(|n| publish(format!("secret.{n}")))).await;
+    assert!(burst.iter().all(|outcome| *outcome == forbidden));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_forbidden_subject_and_a_full_stream_fail_the_row_with_the_servers_words() {
     let permissions =
         "authorization { users: [ { user: app, password: x, permissions: { publish: { deny: [\"secret.>\"] } } } ] }\n";

@@ -50,7 +50,11 @@ async fn doctor_says_how_an_earlier_outbox_keeps_all_digits(server: MySql) {
 
 async fn a_correction_replaces_a_payload_with_long_numbers(server: MySql) {
     let w = world(server).await;
-    let row = NewInboxRow { payload: "[12.345678901234567891]".into(), dead: Some("test".into()), ..queuebox_conformance::store::inbox::message("s", "k") };
+    let row = NewInboxRow {
+        payload: "[12.345678901234567891]".into(),
+        dead: Some("test".into()),
+        ..queuebox_conformance::store::inbox::message("s", "k")
+    };
     w.store.admit(std::slice::from_ref(&row)).await.unwrap();
     let correction = Edit::Correct { payload: Some("[2]"), headers: None };
     assert!(w.store.edit(Scope::Inbox, row.id, correction).await.unwrap());
