@@ -18,8 +18,9 @@ type Options struct {
 	Dialect Dialect
 	// Schema is the schema of the inbox; on MySQL its database. Default: that of the connection.
 	Schema string
-	// KeepOrder makes later messages of an aggregate wait while an earlier one waits for its next attempt. By default they pass it.
-	KeepOrder bool
+	// KeepOrder makes later messages of an aggregate wait while an earlier one waits for its next attempt.
+	// It takes true or false. Default true, which a bool could not tell from false.
+	KeepOrder any
 	// MaxConcurrency is the number of messages handled at a time. Each uses one connection, and the worker one more. Default 1.
 	MaxConcurrency int
 	// MaxAttempts is the number of failed attempts until a message becomes a dead letter. Default 15, which takes an hour.
@@ -59,6 +60,9 @@ func (o Options) resolve(connections int) (Options, error) {
 		return o, errors.New("queuebox: Source: required")
 	}
 	o.Dialect = cmp.Or(o.Dialect, PostgreSQL)
+	if o.KeepOrder == nil {
+		o.KeepOrder = true
+	}
 	o.MaxConcurrency = cmp.Or(o.MaxConcurrency, 1)
 	o.MaxAttempts = cmp.Or(o.MaxAttempts, 15)
 	o.MaxCrashes = cmp.Or(o.MaxCrashes, 5)
@@ -69,6 +73,9 @@ func (o Options) resolve(connections int) (Options, error) {
 
 	if err := o.Dialect.check(); err != nil {
 		return o, err
+	}
+	if _, ok := o.KeepOrder.(bool); !ok {
+		return o, fmt.Errorf("queuebox: KeepOrder: invalid value of type %T: must be true or false", o.KeepOrder)
 	}
 	if _, ok := levelNames[o.Isolation]; !ok {
 		return o, fmt.Errorf("queuebox: Isolation: unsupported value %q: must be read committed, repeatable read or serializable", o.Isolation)

@@ -259,7 +259,7 @@ func (w *InboxWorker) fail(row *claimedRow, err error) {
 	delay := vary(min(time.Second<<min(row.Attempt, 30), maxRetryDelay), 0.2)
 	log.Warn("message failed", "next_attempt", delay)
 	next := "retry"
-	if (w.options.KeepOrder || w.options.WaitForDeadLetters) && row.hasAggregate {
+	if (w.options.KeepOrder == true || w.options.WaitForDeadLetters) && row.hasAggregate {
 		next = "hold"
 	}
 	w.settle(next, row, parameters{"error": reason, "delay_ms": delay.Milliseconds()})

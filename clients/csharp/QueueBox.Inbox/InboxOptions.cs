@@ -15,8 +15,8 @@ public sealed record InboxOptions
     /// <summary>The schema of QueueBox's tables; on MySQL their database. Default: that of the connection.</summary>
     public string? Schema { get; init; }
 
-    /// <summary>Whether later messages of an aggregate wait while one waits for its next attempt. Default false.</summary>
-    public bool KeepOrder { get; init; }
+    /// <summary>Whether later messages of an aggregate wait while one waits for its next attempt. Default true.</summary>
+    public bool KeepOrder { get; init; } = true;
 
     /// <summary>As <see cref="KeepOrder"/>, and they also wait for a dead letter, until you replay or discard it. Default false.</summary>
     public bool WaitForDeadLetters { get; init; }

@@ -15,7 +15,7 @@ internal sealed class ContractWorker(string? schema, Task go)
         {
             Source = "orders",
             Schema = (string?)given["schema"],
-            KeepOrder = (bool)given["keepOrder"]!,
+            KeepOrder = (bool?)given["keepOrder"] ?? new InboxOptions { Source = "orders" }.KeepOrder,
             WaitForDeadLetters = (bool?)given["waitForDeadLetters"] ?? false,
             MaxConcurrency = (int)given["maxConcurrency"]!,
             MaxAttempts = (int)given["maxAttempts"]!,

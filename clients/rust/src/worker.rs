@@ -112,7 +112,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
             source: source.into(),
             schema: None,
             inbox: "inbox".to_owned(),
-            keep_order: false,
+            keep_order: true,
             wait_for_dead_letters: false,
             listen: true,
             max_concurrency: 1,
@@ -138,7 +138,7 @@ impl<D: InboxDatabase> InboxWorker<D> {
         self
     }
 
-    /// Later messages of an aggregate wait while an earlier one waits for its next attempt. Default `false`: they pass it.
+    /// Later messages of an aggregate wait while an earlier one waits for its next attempt. Default `true`.
     pub fn keep_order(mut self, keep_order: bool) -> Self {
         self.keep_order = keep_order;
         self

@@ -51,7 +51,7 @@ export interface InboxOptions {
   source: string;
   /** The schema of the inbox; on MySQL its database. Default: that of the connection. */
   schema?: string;
-  /** Later messages of an aggregate wait while an earlier one waits for its next attempt. Default false: they pass it. */
+  /** Later messages of an aggregate wait while an earlier one waits for its next attempt. Default true. */
   keepOrder?: boolean;
   /** As `keepOrder`, and they also wait for a dead letter, until you replay or discard it. Default false. */
   waitForDeadLetters?: boolean;
@@ -467,7 +467,7 @@ function resolve(options: InboxOptions, concurrencyLimit: number): Resolved {
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const resolved: Resolved = {
     source: "",
-    keepOrder: false,
+    keepOrder: true,
     waitForDeadLetters: false,
     listen: true,
     maxConcurrency: 1,

@@ -5,7 +5,7 @@ import { suite } from "node:test";
 import pg from "pg";
 
 import { databases, eventually, settled } from "./databases.ts";
-import { effects, everyDatabase, exists, inbox, insert, keys, type Step, servers, shortLeaseMs, testEach } from "./processes.ts";
+import { effects, everyDatabase, exists, inbox, insert, keys, type Step, servers, shortLeaseMs, testEach, testFrameworks } from "./processes.ts";
 
 const wait: Step = { do: "wait" };
 const sql = (text: string): Step => ({ do: "sql", text });
@@ -167,7 +167,7 @@ suite("contract", { concurrency: 6 }, () => {
     assert.deepEqual(await effects(database), keys(3));
   });
 
-  testEach("20 keepOrder holds an aggregate while its message waits for the next attempt", everyDatabase, async ({ database, start }) => {
+  testEach("20 by default, an aggregate waits while its message waits for the next attempt", everyDatabase, async ({ database, start }) => {
     await insert(database, [
       { aggregate: "a", steps: [failOnce] },
       { aggregate: "a", steps: [{ do: "dead", text: "a dead letter holds nothing" }] },
@@ -175,7 +175,7 @@ suite("contract", { concurrency: 6 }, () => {
       { steps: [failOnce] },
     ]);
     // A message that was held has not crashed.
-    const worker = start({ keepOrder: true, maxCrashes: 1 });
+    const worker = start({ maxCrashes: 1 });
     await settled(database, "processed", "dead");
     await worker.stop();
     const order = worker.messages().filter(({ aggregateId }) => aggregateId === "a");
@@ -183,9 +183,17 @@ suite("contract", { concurrency: 6 }, () => {
     assert.deepEqual(await effects(database), ["k0", "k2", "k3"]);
   });
 
+  testFrameworks("20 by default, an aggregate waits", ["pgx", "spring", "django", "sqlalchemy"], async ({ database, start }) => {
+    await insert(database, [{ aggregate: "a", steps: [failOnce] }, { aggregate: "a" }]);
+    const worker = start();
+    await settled(database, "processed");
+    await worker.stop();
+    assert.deepEqual(worker.messages().map((message) => message.idempotencyKey), ["k0", "k0", "k1"]);
+  });
+
   testEach("20 without keepOrder, later messages pass one that waits for its next attempt", ["sqlite"], async ({ database, start }) => {
     await insert(database, [{ aggregate: "a", steps: [{ do: "fail", text: "no stock" }] }, { aggregate: "a" }]);
-    start();
+    start({ keepOrder: false });
     await exists(database, "SELECT 1 FROM effects WHERE effect = 'k1'");
     assert.deepEqual(await inbox(database, "state = 'dead'"), [[0], [0]]);
   });

@@ -20,7 +20,7 @@ export interface Options {
   pollIntervalMs: number;
   leaseMs: number;
   shutdownGraceMs: number;
-  keepOrder: boolean;
+  keepOrder?: boolean;
   waitForDeadLetters?: boolean;
   /** Only in TypeScript: claims with the statement of schema version 16, which users have copied. */
   earlierClaim?: boolean;
@@ -195,7 +195,6 @@ export class Processes {
       // Neither ends within a test, unless the test asks for it.
       leaseMs: 600_000,
       shutdownGraceMs: 600_000,
-      keepOrder: false,
       ...options,
     });
     this.workers.push(worker);

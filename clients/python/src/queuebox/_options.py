@@ -22,7 +22,7 @@ class Options:
     _: KW_ONLY
     schema: str | None = None
     """The schema of the inbox, on MySQL its database."""
-    keep_order: bool = False
+    keep_order: bool = True
     """Later messages of an aggregate wait while an earlier one waits for its next attempt."""
     wait_for_dead_letters: bool = False
     """Like `keep_order`, and they also wait for a dead letter until it is replayed or discarded."""

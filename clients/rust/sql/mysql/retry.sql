@@ -1,4 +1,5 @@
 -- A failed attempt; the message is due again in `delay_ms`.
+-- Later messages of its aggregate overtake it. To keep their order, run `hold` instead.
 UPDATE inbox
    SET state = 'pending', attempt = attempt + 1,
        crashes = 0,

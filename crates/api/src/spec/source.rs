@@ -61,8 +61,7 @@ pub struct SourceSpec {
     /// For brokers, an empty list selects the id of the message.
     pub idempotency_key_path: Option<OneOrMany>,
     /// JSONPath of the aggregate ID in the body, or a list of them. Messages with the same aggregate ID are handled one
-    /// at a time, oldest first. With consumption pull, later ones pass a message that waits for its next attempt, unless
-    /// the worker sets keepOrder.
+    /// at a time, oldest first.
     pub aggregate_id_path: Option<OneOrMany>,
     /// JSONPath of the event type in the body, or a list of them.
     pub event_type_path: Option<OneOrMany>,

@@ -24,7 +24,7 @@ struct Options {
     poll_interval_ms: u64,
     lease_ms: u64,
     shutdown_grace_ms: u64,
-    keep_order: bool,
+    keep_order: Option<bool>,
     #[serde(default)]
     wait_for_dead_letters: bool,
     schema: Option<String>,
@@ -91,8 +91,10 @@ async fn work<D: Backend>(address: &str, options: Options) -> Result<(), BoxErro
         .poll_interval(Duration::from_millis(options.poll_interval_ms))
         .lease(Duration::from_millis(options.lease_ms))
         .shutdown_grace(Duration::from_millis(options.shutdown_grace_ms))
-        .wait_for_dead_letters(options.wait_for_dead_letters)
-        .keep_order(options.keep_order);
+        .wait_for_dead_letters(options.wait_for_dead_letters);
+    if let Some(keep_order) = options.keep_order {
+        worker = worker.keep_order(keep_order);
+    }
     if let Some(schema) = &options.schema {
         worker = worker.schema(schema);
     }

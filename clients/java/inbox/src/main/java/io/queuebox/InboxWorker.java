@@ -91,7 +91,7 @@ public final class InboxWorker implements AutoCloseable {
         private final DataSource dataSource;
         private final String source;
         private String schema;
-        private boolean keepOrder;
+        private boolean keepOrder = true;
         private boolean waitForDeadLetters;
         private boolean listen = true;
         private int maxConcurrency = 1;
@@ -118,7 +118,7 @@ public final class InboxWorker implements AutoCloseable {
             return this;
         }
 
-        /** Lets later messages of an aggregate wait while an earlier one waits for its next attempt. */
+        /** With false, later messages of an aggregate pass an earlier one that waits for its next attempt. */
         public Builder keepOrder(boolean value) {
             keepOrder = value;
             return this;

@@ -12,7 +12,7 @@ import org.springframework.transaction.annotation.Isolation;
 @ConfigurationProperties(prefix = "queuebox", ignoreUnknownFields = false)
 record QueueBoxProperties(String schema, String transactionManager, @DefaultValue("true") boolean autoStartup,
         @DefaultValue Map<String, Worker> workers) {
-    record Worker(boolean keepOrder, boolean waitForDeadLetters, Boolean listen, @DefaultValue("1") int maxConcurrency,
+    record Worker(Boolean keepOrder, boolean waitForDeadLetters, Boolean listen, @DefaultValue("1") int maxConcurrency,
             Integer maxAttempts, Integer maxCrashes, Duration pollInterval, Duration lease, Duration shutdownGrace,
             Duration handlerTimeout, boolean limitListeners, Isolation isolation, boolean strictIsolation) {
 
@@ -20,9 +20,10 @@ record QueueBoxProperties(String schema, String transactionManager, @DefaultValu
             if (limitListeners && handlerTimeout == null) {
                 throw new IllegalArgumentException("limit-listeners: set handler-timeout too");
             }
-            builder.keepOrder(keepOrder).waitForDeadLetters(waitForDeadLetters);
+            builder.waitForDeadLetters(waitForDeadLetters);
             builder.maxConcurrency(maxConcurrency).handlerTimeout(handlerTimeout);
             Optional.ofNullable(isolation).map(Isolation::value).ifPresent(builder::isolation);
+            Optional.ofNullable(keepOrder).ifPresent(builder::keepOrder);
             Optional.ofNullable(listen).ifPresent(builder::listen);
             Optional.ofNullable(maxAttempts).ifPresent(builder::maxAttempts);
             Optional.ofNullable(maxCrashes).ifPresent(builder::maxCrashes);
