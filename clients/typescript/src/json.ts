@@ -23,3 +23,21 @@ function replace(_name: string, value: unknown): unknown {
   if (value instanceof JsonText) throw new TypeError("payload: JsonText must be the whole payload");
   return value;
 }
+
+/** Only a text with one of these can have a number that JavaScript would change. */
+const MAY_BE_LONG = /[\d.]{16}|\d[eE][+-]?\d{3}/;
+
+/** Like `JSON.parse`, but a number that JavaScript would round becomes a string with its digits. */
+export function fromJson(text: string): unknown {
+  if (!MAY_BE_LONG.test(text)) return JSON.parse(text);
+  return JSON.parse(text, (_name, value: unknown, context?: { source?: string }) => {
+    const source = context?.source;
+    return typeof value === "number" && source !== undefined && !isExact(value, source) ? source : value;
+  });
+}
+
+function isExact(value: number, source: string): boolean {
+  if (/^-?\d+$/.test(source)) return Number.isSafeInteger(value);
+  const significant = (number: string): string => number.replace(/[eE].*|\D/g, "").replace(/^0+/, "").replace(/(?<!0)0+$/, "");
+  return significant(String(value)) === significant(source);
+}

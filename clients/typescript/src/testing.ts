@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 
-import { toJson } from "./json.js";
+import { fromJson, toJson } from "./json.js";
 import { type OutboxTransaction, TOMBSTONE, type Writer, writerOf } from "./outbox.js";
 import type { Row } from "./session.js";
 import { tableName } from "./statements.js";
@@ -80,7 +80,7 @@ export class TestTables {
 function decode(row: Row): PublishedMessage {
   const [topic, key, payload, headers, hex, contentType] = Object.values(row) as [string, string | null, string, string, string | null, string | null];
   const message = { topic, ...(key !== null && { key }), ...(headers !== "{}" && { headers: JSON.parse(headers) }) };
-  if (hex === null) return { ...message, payload: JSON.parse(payload) };
+  if (hex === null) return { ...message, payload: fromJson(payload) };
   if (!contentType || contentType === TOMBSTONE) return { ...message, tombstone: true };
   return { ...message, payloadBytes: new Uint8Array(Buffer.from(hex, "hex")), contentType };
 }

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
 import { TransactionEndedError } from "./guard.js";
 import { Conflicts, EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, Naming, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
+import { fromJson } from "./json.js";
 import { Lease } from "./lease.js";
 import { keepListening } from "./listen.js";
 import { untraced } from "./opentelemetry.js";
@@ -23,8 +24,9 @@ export interface InboxMessage<Payload = any> {
   idempotencyKey: string;
   aggregateId: string | null;
   eventType: string | null;
+  /** A number that JavaScript would round, such as an integer above 2^53, is a string. */
   payload: Payload;
-  /** The payload as text, for numbers with more digits than JavaScript keeps. */
+  /** The payload as JSON. */
   payloadText: string;
   headers: Record<string, string>;
   correlationId: string | null;
@@ -427,7 +429,7 @@ export class InboxWorker<Tx> {
 function decode(row: Row): InboxMessage {
   const text = (column: string) => (row[column] ?? null) as string | null;
   const payloadText = text("payload")!;
-  const headers = Object.entries(JSON.parse(text("headers")!) as Record<string, unknown>)
+  const headers = Object.entries(fromJson(text("headers")!) as Record<string, unknown>)
     .filter(([, value]) => value !== null)
     .map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]);
   return {
@@ -436,7 +438,7 @@ function decode(row: Row): InboxMessage {
     idempotencyKey: text("idempotency_key")!,
     aggregateId: text("aggregate_id"),
     eventType: text("event_type"),
-    payload: JSON.parse(payloadText),
+    payload: fromJson(payloadText),
     payloadText,
     headers: Object.fromEntries(headers),
     correlationId: text("correlation_id"),

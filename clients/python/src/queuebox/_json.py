@@ -1,4 +1,4 @@
-"""Writes everyday values as JSON, the way Django and Pydantic do."""
+"""Writes everyday values as JSON, the way Django and Pydantic do, and reads JSON without rounding."""
 
 import json
 import sys
@@ -31,6 +31,20 @@ def is_json(text: str) -> bool:
     except ValueError:
         return False
     return True
+
+
+def _read_fraction(text: str) -> float | Decimal:
+    rounded = float(text)
+    shortest = repr(rounded)
+    return rounded if shortest == text or Decimal(shortest) == Decimal(text) else Decimal(text)
+
+
+def from_json(text: str) -> Any:
+    """Like `json.loads`, but a number that a `float` would change is a `Decimal`."""
+    return _decode(text)
+
+
+_decode = json.JSONDecoder(parse_float=_read_fraction).decode
 
 
 def to_json(value: object) -> str:

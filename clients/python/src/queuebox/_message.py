@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import Any
 
 from ._database import Row
+from ._json import from_json
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -35,8 +36,8 @@ class Message:
 
     @cached_property
     def payload(self) -> Any:
-        """The parsed payload."""
-        return json.loads(self.payload_text)
+        """The parsed payload. A number that a `float` would change is a `Decimal`."""
+        return from_json(self.payload_text)
 
     @property
     def payload_bytes(self) -> bytes | None:

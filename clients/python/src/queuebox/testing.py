@@ -7,7 +7,7 @@ from typing import Any, TypeVar, cast
 from uuid import uuid4
 
 from ._database import Adapter, AsyncDatabase, Database, Row
-from ._json import JsonText, to_json
+from ._json import JsonText, from_json, to_json
 from ._message import to_utc
 from ._outbox import TOMBSTONE, OutboxMessage
 from ._sql import quote, read, table
@@ -126,7 +126,7 @@ def _finish(work: Coroutine[Any, Any, _T]) -> _T:
 
 
 def _decode(row: Row, schema: str | None) -> OutboxMessage:
-    payload = json.loads(row["payload"])
+    payload = from_json(row["payload"])
     content_type = None if row["content_type"] == TOMBSTONE else row["content_type"]
     if row["payload_bytes"] is not None:
         payload = bytes(row["payload_bytes"]) if content_type else None

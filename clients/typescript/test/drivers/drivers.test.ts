@@ -112,7 +112,7 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, connect: (
         idempotencyKey: "key 🐘",
         aggregateId: "a",
         eventType: "created",
-        payload: JSON.parse(payloadText),
+        payload: { "ü🐘": "12345678901234567890" },
         payloadText,
         headers: { x_a: "b" },
         correlationId: null,
