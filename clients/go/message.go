@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -23,6 +24,16 @@ type Message struct {
 	CreatedAt   time.Time
 	// Attempt is the number of failed attempts so far.
 	Attempt int
+}
+
+// Header returns the value of a header, or an empty text. Unlike a key of Headers, the name matches in any letter case.
+func (m Message) Header(name string) string {
+	for stored, value := range m.Headers {
+		if strings.EqualFold(stored, name) {
+			return value
+		}
+	}
+	return ""
 }
 
 // Bytes returns the payload of a message whose Source has "payloadFormat: Bytes", and its content type. A tombstone has nil.

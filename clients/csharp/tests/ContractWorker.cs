@@ -111,6 +111,9 @@ internal sealed class ContractWorker(string? schema, Task go)
                     break;
                 case "fail":
                     throw new InvalidOperationException(text);
+                case "header":
+                    _ = message.Headers[text];
+                    break;
                 case "dead":
                     throw new DeadLetterException(text);
                 case "crash":

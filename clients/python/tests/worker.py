@@ -125,6 +125,9 @@ async def handle(message: Message, tx: Any) -> None:
                 raise RuntimeError("cannot reserve")
             case "fail":
                 raise RuntimeError(text)
+            case "header":
+                assert text in message.headers
+                assert message.headers.get(text) == message.headers[text]
             case "dead":
                 raise DeadLetterError(text)
             case "crash":

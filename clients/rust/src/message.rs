@@ -38,6 +38,12 @@ pub struct Message {
 }
 
 impl Message {
+    /// The value of a header. Unlike a key of `headers`, the name matches in any letter case.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(stored, _)| stored.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
+    }
+
     /// Reads the payload.
     ///
     /// # Errors

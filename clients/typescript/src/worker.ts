@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
 import { TransactionEndedError } from "./guard.js";
+import { inAnyCase } from "./headers.js";
 import { Conflicts, EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, Naming, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
 import { fromJson } from "./json.js";
 import { Lease } from "./lease.js";
@@ -28,6 +29,7 @@ export interface InboxMessage<Payload = any> {
   payload: Payload;
   /** The payload as JSON. */
   payloadText: string;
+  /** Their names match in any letter case. */
   headers: Record<string, string>;
   correlationId: string | null;
   /** W3C trace context. */
@@ -440,7 +442,7 @@ function decode(row: Row): InboxMessage {
     eventType: text("event_type"),
     payload: fromJson(payloadText),
     payloadText,
-    headers: Object.fromEntries(headers),
+    headers: inAnyCase(Object.fromEntries(headers)),
     correlationId: text("correlation_id"),
     traceParent: text("trace_parent"),
     createdAt: new Date(text("created_at")!),

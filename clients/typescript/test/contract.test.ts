@@ -198,6 +198,15 @@ suite("contract", { concurrency: 6 }, () => {
     assert.deepEqual(await inbox(database, "state = 'dead'"), [[0], [0]]);
   });
 
+  testEach("46 a header is found in any letter case", ["sqlite"], async ({ database, start }) => {
+    const finding = (...names: string[]) => ({ steps: names.map((text) => ({ do: "header" as const, text })) });
+    await insert(database, [finding("X-Tenant-Id", "x-tenant-id", "eventname"), finding("X-Other")]);
+    await database.sql(`UPDATE inbox SET headers = '{"x-tenant-id": "acme", "EventName": "paid"}'`);
+    start({ maxAttempts: 1 });
+    await settled(database, "processed", "dead");
+    assert.deepEqual(await inbox(database, "state"), [["processed"], ["dead"]]);
+  });
+
   testEach("21 the tables may be in another schema", servers, async ({ database, start }) => {
     // On MySQL a schema is a database. The tables of the worker's own database stay, and must stay empty.
     const home = database.kind === "mysql" ? await databases.mysql() : database;

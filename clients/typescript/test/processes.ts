@@ -47,9 +47,10 @@ export interface Step {
    * `late` leaves a task behind. After `go`, that runs `text` in the transaction, publishes, and logs `late calls failed: COUNT`.
    * `ignore` is like `sql`, but goes on after an error. `first` is like `sql`, but comes before the write to `effects`.
    * `skip` leaves that write out, so that the next step is the first use of the transaction.
+   * `header` fails unless it finds the header `text`.
    * `beforeCommit` and `afterCommit` register a hook with the framework, which prints `waiting` and then acts like `hang`.
    */
-  do: "sql" | "try" | "ignore" | "first" | "skip" | "fail" | "dead" | "crash" | "wait" | "hang" | "publish" | "late" | "beforeCommit" | "afterCommit";
+  do: "sql" | "try" | "ignore" | "first" | "skip" | "fail" | "dead" | "crash" | "wait" | "hang" | "publish" | "late" | "header" | "beforeCommit" | "afterCommit";
   text?: string;
   /** Only after this number of failed attempts. */
   attempt?: number;

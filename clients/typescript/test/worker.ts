@@ -69,6 +69,7 @@ function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<
       if (action === "try") await Promise.resolve(run(tx, text)).catch(() => Promise.reject(new Error("cannot reserve")));
       if (action === "ignore") await Promise.resolve(run(tx, text)).catch(() => {});
       if (action === "fail") throw new Error(text);
+      if (action === "header" && !message.headers[text]) throw new Error(text);
       if (action === "dead") throw new DeadLetterError(text);
       if (action === "crash") process.kill(process.pid, "SIGKILL");
       if (action === "publish") {

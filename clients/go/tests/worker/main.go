@@ -142,6 +142,10 @@ func (h handler) take(ctx context.Context, s step, message queuebox.Message, tx 
 		}
 	case "fail":
 		err = errors.New(s.Text)
+	case "header":
+		if message.Header(s.Text) == "" {
+			err = errors.New(s.Text)
+		}
 	case "dead":
 		err = queuebox.DeadLetter(errors.New(s.Text))
 	case "crash":

@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import Any
 
 from ._database import Row
+from ._headers import Headers
 from ._json import from_json
 
 
@@ -62,11 +63,11 @@ def decode(row: Row, cancelled: threading.Event) -> Message:
         created_at=to_utc(row["created_at"]),
         aggregate_id=row["aggregate_id"],
         event_type=row["event_type"],
-        headers={
-            name: value if isinstance(value, str) else json.dumps(value)
+        headers=Headers(
+            (name, value if isinstance(value, str) else json.dumps(value))
             for name, value in json.loads(row["headers"]).items()
             if value is not None
-        },
+        ),
         correlation_id=row["correlation_id"],
         trace_parent=row["trace_parent"],
         attempt=row["attempt"],

@@ -65,6 +65,7 @@ enum Action {
     Wait,
     Publish,
     Late,
+    Header,
 }
 
 #[tokio::main]
@@ -183,6 +184,7 @@ async fn take_steps<D: Backend>(
             Action::Sql => D::run_in(tx, &step.text).await?,
             Action::Try => D::run_in(tx, &step.text).await.map_err(|_| "cannot reserve")?,
             Action::Fail => return Err(step.text.into()),
+            Action::Header => drop(message.header(&step.text).ok_or("no such header")?.to_owned()),
             Action::Dead => return Err(DeadLetter::new(step.text).into()),
             Action::Late => *late = Some(step.text),
             Action::Crash => process::abort(),

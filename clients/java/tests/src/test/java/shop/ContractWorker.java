@@ -131,6 +131,7 @@ final class ContractWorker {
                     }
                 }
                 case "fail" -> throw new IOException(text);
+                case "header" -> Objects.requireNonNull(message.headers().get(text));
                 case "dead" -> throw new DeadLetterException(text);
                 case "crash" -> Runtime.getRuntime().halt(137);
                 case "publish" -> outbox.publish(tx,

@@ -7,6 +7,7 @@ import java.time.OffsetDateTime;
 import java.util.Base64;
 import java.util.Map;
 import java.util.Objects;
+import java.util.TreeMap;
 import java.util.UUID;
 
 /** A message with its claim. What may be invalid is parsed when the handler asks, so that it fails this message and no other one. */
@@ -48,7 +49,8 @@ record ClaimedRow(String rowId, String source, String idempotencyKey, String agg
 
     @Override
     public Map<String, String> headers() {
-        var headers = Json.read(headersJson);
+        var headers = new TreeMap<String, String>(String.CASE_INSENSITIVE_ORDER);
+        headers.putAll(Json.read(headersJson));
         headers.values().removeIf(Objects::isNull);
         return headers;
     }

@@ -22,6 +22,7 @@ public interface InboxMessage {
     /** Returns the payload of a message whose Source has {@code payloadFormat: Bytes}. A tombstone has null. */
     byte[] payloadBytes();
 
+    /** Returns the headers, whose names match in any letter case. */
     Map<String, String> headers();
 
     String correlationId();
