@@ -5,12 +5,14 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // OutboxMessage is a message for the outbox. It needs a Topic, and one of Payload, PayloadBytes and Tombstone.
@@ -130,6 +132,10 @@ func Publish(ctx context.Context, tx Execer, message OutboxMessage) (string, err
 	places := make([]string, len(columns))
 	for i := range places {
 		places[i] = placeholder(message.Dialect, i+1)
+		// On MySQL, text beyond ASCII would depend on the connection's character set.
+		if text, ok := values[i].(string); ok && message.Dialect == MySQL && utf8.RuneCountInString(text) < len(text) {
+			places[i], values[i] = "CONVERT(FROM_BASE64(?) USING utf8mb4)", base64.StdEncoding.EncodeToString([]byte(text))
+		}
 	}
 	if len(message.PayloadBytes) == 0 && (hasBytes || message.Tombstone) {
 		// Some drivers would send an empty slice as NULL.

@@ -1,5 +1,6 @@
 use std::{collections::BTreeMap, time::SystemTime};
 
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -134,9 +135,17 @@ impl<P: Serialize> OutboxMessage<P> {
         ];
         let (mut names, mut places, mut values) = (Vec::new(), Vec::new(), Vec::new());
         for (name, kind, value) in columns {
-            let Some(value) = value else { continue };
+            let Some(mut value) = value else { continue };
+            let mut place = dialect.parameter(values.len() + 1);
+            // On MySQL, text beyond ASCII would depend on the connection's character set.
+            match &mut value {
+                Value::Text(text) if dialect == Dialect::MySql && !text.is_ascii() => {
+                    *text = BASE64.encode(&text);
+                    place = format!("CONVERT(FROM_BASE64({place}) USING utf8mb4)");
+                }
+                _ => {}
+            }
             values.push(value);
-            let place = dialect.parameter(values.len());
             places.push(match (dialect, kind) {
                 (Dialect::PostgreSql, "bytea") => format!("decode({place}, 'hex')"),
                 (Dialect::PostgreSql, _) => format!("CAST({place} AS {kind})"),

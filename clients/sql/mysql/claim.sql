@@ -76,7 +76,9 @@ SELECT JSON_ARRAYAGG(JSON_ARRAY(locked.id, locked.taken_over)) INTO @queuebox_cl
           FROM candidates STRAIGHT_JOIN inbox i FORCE INDEX (PRIMARY) ON i.id = candidates.id
          WHERE CASE i.state WHEN 'pending' THEN i.scheduled_at WHEN 'processing' THEN i.lease_expires_at END <= UTC_TIMESTAMP(6)
          LIMIT :batch
-           FOR UPDATE SKIP LOCKED) locked;
+           FOR UPDATE SKIP LOCKED) locked
+-- Any other character set of the connection than utf8mb4 would garble messages, and fails here.
+ WHERE '' COLLATE utf8mb4_bin = '';
 
 -- 2. Claims what was locked. Without the named index, a small table is read from end to end, and waits for rows that others hold.
 UPDATE JSON_TABLE(@queuebox_claim, '$[*]' COLUMNS (

@@ -89,14 +89,17 @@ export async function publish(tx: OutboxTransaction, message: AnyMessage): Promi
     max_attempts: message.maxAttempts,
     trace_parent: message.traceParent ?? current,
   }).filter((column): column is [string, Value] => column[1] !== undefined);
-  const places = columns.map(([name]) => {
+  // On MySQL, text beyond ASCII would depend on the connection's character set.
+  const isEncoded = (value: Value): value is string => dialect === "mysql" && typeof value === "string" && /\P{ASCII}/u.test(value);
+  const places = columns.map(([name, value]) => {
+    if (isEncoded(value)) return "CONVERT(FROM_BASE64(?) USING utf8mb4)";
     if (name === "payload_bytes") return FROM_HEX[dialect];
     return needsCasts && TYPES[name] ? `CAST(CAST(? AS text) AS ${TYPES[name]})` : "?";
   });
   // The column "key" has a name that MySQL and SQL Server reserve.
   const names = columns.map(([name]) => (dialect === "mysql" ? `\`${name}\`` : dialect === "sqlserver" ? `[${name}]` : name));
   const sql = `INSERT INTO ${tableName(dialect, message.schema, "outbox")} (${names}) VALUES (${places})`;
-  await execute(sql, columns.map(([, value]) => value));
+  await execute(sql, columns.map(([, value]) => (isEncoded(value) ? Buffer.from(value).toString("base64") : value)));
   return id;
 }
 

@@ -207,6 +207,15 @@ suite("contract", { concurrency: 6 }, () => {
     assert.deepEqual(await inbox(database, "state"), [["processed"], ["dead"]]);
   });
 
+  testEach("47 published text arrives unchanged, whatever the connection's character set is", ["mysql"], async ({ database, start, language }) => {
+    await insert(database, [{ steps: [{ do: "sql", text: "SET NAMES latin1" }, { do: "publish", text: "Zoë 🐘" }, { do: "sql", text: "SET NAMES utf8mb4" }] }]);
+    start({ maxAttempts: 1 });
+    await settled(database, "processed", "dead");
+    // MariaDB's driver for Java refuses such a connection itself.
+    const isRefused = language === "java" && (await effects(database)).length === 0;
+    assert.deepEqual(await database.sql("SELECT topic FROM outbox"), isRefused ? [] : [{ topic: "Zoë 🐘" }]);
+  });
+
   testEach("21 the tables may be in another schema", servers, async ({ database, start }) => {
     // On MySQL a schema is a database. The tables of the worker's own database stay, and must stay empty.
     const home = database.kind === "mysql" ? await databases.mysql() : database;

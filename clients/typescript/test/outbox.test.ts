@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
 
-import { bytesOf, publish } from "@alternayte/queuebox-inbox";
+import { bytesOf, fromMysql, InboxWorker, publish } from "@alternayte/queuebox-inbox";
 import mysql from "mysql2/promise";
 import pg from "pg";
 
-import { databases, type TestDatabase } from "./databases.ts";
+import { databases, receive, type TestDatabase } from "./databases.ts";
 
 async function connect({ kind, address }: TestDatabase) {
   if (kind === "sqlite") return new DatabaseSync(address);
@@ -89,4 +89,16 @@ test("received bytes are decoded, and JSON is no bytes", () => {
   assert.deepEqual(avro, { bytes: Buffer.of(8, 0, 255), contentType: "avro/binary" });
   assert.deepEqual(bytesOf({ payload: { contentType: null, payloadBase64: null } }), { bytes: null, contentType: null });
   assert.throws(() => bytesOf({ payload: { order: 7 } }), /payloadFormat/);
+});
+
+test("47 a worker claims nothing through a character set that would garble it, on mysql", async (t) => {
+  const database = await databases.mysql();
+  await receive(database, "Zoë 🐘");
+  for (const charset of ["latin1_swedish_ci", "utf8_general_ci"]) {
+    const pool = mysql.createPool({ socketPath: process.env.QUEUEBOX_TEST_MYSQL_SOCKET ?? "", user: "root", database: database.address, charset });
+    t.after(() => pool.end());
+    const handling = new InboxWorker(fromMysql(pool), { source: "orders" }).handleDue(() => {});
+    await assert.rejects(handling, /'utf8mb4_bin' is not valid for CHARACTER SET '(latin1|utf8)/);
+  }
+  assert.deepEqual(await database.sql("SELECT state FROM inbox"), [{ state: "pending" }]);
 });

@@ -1,5 +1,6 @@
 """A message for the outbox, and its INSERT."""
 
+import base64
 import secrets
 import time
 import warnings
@@ -90,9 +91,14 @@ def insert(
     }
     values = {column: value for column, value in given.items() if value is not None}
     columns = ", ".join(quote(dialect, column) for column in values)
-    places = ", ".join(f":{column}" for column in values)
+    places = {column: f":{column}" for column in values}
+    for column, value in values.items():
+        # On MySQL, text beyond ASCII would depend on the connection's character set.
+        if dialect == "mysql" and isinstance(value, str) and not value.isascii():
+            values[column] = base64.b64encode(value.encode()).decode()
+            places[column] = f"CONVERT(FROM_BASE64(:{column}) USING utf8mb4)"
     outbox = table(dialect, schema, "outbox")
-    return message_id, f"INSERT INTO {outbox} ({columns}) VALUES ({places})", values
+    return message_id, f"INSERT INTO {outbox} ({columns}) VALUES ({', '.join(places.values())})", values
 
 
 def to_time(dialect: str, value: datetime) -> datetime | str:

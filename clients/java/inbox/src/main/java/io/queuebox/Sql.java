@@ -9,6 +9,7 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Types;
 import java.util.Arrays;
+import java.util.Base64;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -43,7 +44,9 @@ record Sql(String text, List<String> names) {
 
     static void insert(Connection tx, Dialect dialect, String table, Map<String, Object> columns) throws SQLException {
         String names = columns.keySet().stream().map(dialect::column).collect(Collectors.joining(", "));
-        String places = "?" + ", ?".repeat(columns.size() - 1);
+        String places = columns.values().stream()
+                .map(value -> needsEncoding(dialect, value) ? "CONVERT(FROM_BASE64(?) USING utf8mb4)" : "?")
+                .collect(Collectors.joining(", "));
         String sql = "INSERT INTO %s (%s) VALUES (%s)".formatted(table, names, places);
         try (var insert = tx.prepareStatement(sql)) {
             int index = 1;
@@ -51,12 +54,19 @@ record Sql(String text, List<String> names) {
                 if (dialect == Dialect.POSTGRESQL && value instanceof String) {
                     // The server converts a parameter without a type to that of its column.
                     insert.setObject(index++, value, Types.OTHER);
+                } else if (needsEncoding(dialect, value)) {
+                    insert.setString(index++, Base64.getEncoder().encodeToString(value.toString().getBytes(StandardCharsets.UTF_8)));
                 } else {
                     insert.setObject(index++, value);
                 }
             }
             insert.executeUpdate();
         }
+    }
+
+    /** On MySQL, text beyond ASCII would depend on the connection's character set. */
+    private static boolean needsEncoding(Dialect dialect, Object value) {
+        return dialect == Dialect.MYSQL && value instanceof String text && !StandardCharsets.US_ASCII.newEncoder().canEncode(text);
     }
 
     /** Runs a text without parameters, and returns its first value, if it has one. */
