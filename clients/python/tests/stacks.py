@@ -20,6 +20,8 @@ class Stack(NamedTuple):
     execute: Callable[[Any, str], Any]
     publish: Callable[[Any, Any], Any]
     close: Callable[[], Any]
+    begin: Callable[[], Any] | None = None
+    """Begins a transaction of the application's own."""
 
 
 def configure_django(**databases: tuple[str, str]) -> None:
@@ -67,10 +69,11 @@ async def connect(stack: str, kind: str, address: str, alias: str = "default") -
 
     if stack == "psycopg":
         pool = ConnectionPool(f"dbname={address}", kwargs=PSYCOPG, min_size=1, max_size=CONNECTIONS, open=True)
-        return Stack(ours.from_pool(pool), lambda tx, sql: tx.execute(sql), ours.publish, pool.close)
+        return Stack(ours.from_pool(pool), lambda tx, sql: tx.execute(sql), ours.publish, pool.close, pool.connection)
     other = AsyncConnectionPool(f"dbname={address}", kwargs=PSYCOPG, min_size=1, max_size=CONNECTIONS, open=False)
     await other.open()
-    return Stack(ours.from_async_pool(other), lambda tx, sql: tx.execute(sql), ours.publish_async, other.close)
+    database = ours.from_async_pool(other)
+    return Stack(database, lambda tx, sql: tx.execute(sql), ours.publish_async, other.close, other.connection)
 
 
 def connect_sqlalchemy(stack: str, address: str) -> Stack:
@@ -85,7 +88,9 @@ def connect_sqlalchemy(stack: str, address: str) -> Stack:
 
     if stack == "sqlalchemy":
         engine = create_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True)
-        return Stack(ours.from_sessionmaker(sessionmaker(engine)), execute, ours.publish, engine.dispose)
+        blocking = sessionmaker(engine)
+        return Stack(ours.from_sessionmaker(blocking), execute, ours.publish, engine.dispose, blocking.begin)
     more = ASYNCPG if "asyncpg" in address else {}
     other = create_async_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True, connect_args=more)
-    return Stack(ours.from_async_sessionmaker(async_sessionmaker(other)), execute, ours.publish_async, other.dispose)
+    sessions = async_sessionmaker(other)
+    return Stack(ours.from_async_sessionmaker(sessions), execute, ours.publish_async, other.dispose, sessions.begin)

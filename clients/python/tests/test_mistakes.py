@@ -1,6 +1,7 @@
 """Habits of a framework that could repeat an effect, or hide what has happened."""
 
 import asyncio
+from contextlib import AsyncExitStack
 from typing import Any
 
 import pytest
@@ -11,7 +12,7 @@ from sqlalchemy import create_engine
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session, sessionmaker
 
-from queuebox import Message
+from queuebox import Message, outside_of_transaction
 from queuebox.sqlalchemy import from_async_sessionmaker, from_sessionmaker
 
 
@@ -40,6 +41,27 @@ def test_a_routing_session_joins_the_transaction_or_fails_before_it_writes(shop:
     with pytest.raises(Exception, match="get_bind"):
         shop.handle_due(ship, max_attempts=1)
     assert shop.sql("SELECT * FROM shipments") == [(3,)]
+
+
+@only("sqlalchemy postgresql", "psycopg postgresql", "sqlalchemy mysql")
+def test_a_write_next_to_the_transaction_is_refused_unless_it_may_repeat(shop: Shop) -> None:
+    async def in_own_transaction(order: int) -> None:
+        async with AsyncExitStack() as stack:
+            begun = shop.stack.begin()
+            own = await stack.enter_async_context(begun) if shop.is_async else stack.enter_context(begun)
+            await done(shop.stack.execute(own, "SELECT 1"))
+            await shop.ship(own, order)
+
+    async def ship(_: Message, tx: Any) -> None:
+        with pytest.raises(Exception, match="outside of the worker's transaction"):
+            await in_own_transaction(1)
+        with outside_of_transaction():
+            await in_own_transaction(2)
+        await shop.ship(tx, 3)
+
+    shop.receive("1")
+    assert shop.handle_due(ship) == 1
+    assert shop.sql("SELECT * FROM shipments ORDER BY 1") == [(2,), (3,)]
 
 
 @only("django")

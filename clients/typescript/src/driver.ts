@@ -10,6 +10,7 @@ import { QueryCanceller } from "./queries.js";
 import { type Dialect, mentions, type Row, type Session } from "./session.js";
 import { closeIdle, closeLost } from "./silence.js";
 import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
+import { refuseStrayWrites } from "./strays.js";
 import { ignore } from "./streams.js";
 import { deadline, endsWithin, inTime, startDeadline } from "./timeout.js";
 
@@ -21,6 +22,8 @@ export interface Driver<Tx> {
   connections: number;
   /** Runs each statement in a transaction of its own. */
   pool: Session;
+  /** Returns the object through which the application writes outside of a handler's transaction. */
+  sharedPool?(): unknown;
   /** Returns the driver's pool, or a set of its connections, in which the worker closes those that have fallen silent. */
   innerPool?(): unknown;
   /** Does that for a driver that hides its connections. */
@@ -159,7 +162,9 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
           }
           return completing;
         };
-        working = guard(session, signal, claimed, (gate, checked) => work(driver.gate?.(tx, gate) ?? tx, checked), complete);
+        const inside = (gate: Gate, checked: typeof complete): Promise<void> =>
+          refuseStrayWrites(driver.sharedPool?.(), () => work(driver.gate?.(tx, gate) ?? tx, checked));
+        working = guard(session, signal, claimed, inside, complete);
         return working.finally(() => {
           if (claimed) running.delete(claimed);
           if (!hasEnded) stopDeadline = startDeadline(timeoutMs, giveUp);

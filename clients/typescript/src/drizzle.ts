@@ -35,6 +35,7 @@ export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx
     connections,
     pool,
     ...("unsafe" in postgres ? postgresPool(postgres) : { innerPool: () => postgres }),
+    sharedPool: () => postgres,
     listen: listenBeside(property(database, "$client")),
     session: (tx) => ({ ...drizzleSession(tx), hidesDeadlocks: pool.dialect === "mysql" }),
     transaction: (work, _, level) => beginning.transaction(work, level && { isolationLevel: level }),

@@ -12,6 +12,7 @@ export { fromPg, type PgClient } from "./pg.js";
 export { fromPostgres } from "./postgres.js";
 export { fromPrisma } from "./prisma.js";
 export { fromSqlite, type SqliteDatabase } from "./sqlite.js";
+export { outsideOfTransaction } from "./strays.js";
 export { type PublishedMessage, type ReceivedMessage, TestTables } from "./testing.js";
 export type { InboxTracer } from "./trace.js";
 export { DeadLetterError, type InboxHandler, type InboxMessage, type InboxOptions, InboxWorker } from "./worker.js";

@@ -36,6 +36,7 @@ export function fromKnex<Tx extends KnexClient>(knex: KnexPool<Tx>): InboxDataba
     connections: Number(property(knex.client, "pool", "max") ?? 10),
     pool,
     innerPool: () => property(knex.client, "pool"),
+    sharedPool: () => knex.client,
     listen: listenBesideKnex(knex.client),
     session: knexSession,
     transaction: (work, _, level) => knex.transaction(work, config(level)),

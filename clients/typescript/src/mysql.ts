@@ -1,12 +1,13 @@
 import { endInServer, untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
-import { gateConnection } from "./gate.js";
+import { type Gate, gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
 import type { IsolationLevel } from "./isolation.js";
 import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { type Row, rawSession, type Session } from "./session.js";
 import { closeIdle, destroySocket } from "./silence.js";
 import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
+import { refuseStrayWrites } from "./strays.js";
 import { deadline, inTime } from "./timeout.js";
 
 /** What a connection of `mysql2/promise` can do. */
@@ -114,7 +115,8 @@ function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connectio
     transaction(work, signal, timeoutMs, claim) {
       const guarded = (session: Session, connection: Connection): Promise<void> => {
         const complete = (parameters: Parameters): Promise<number> => execute(session, "complete", parameters, timeoutMs);
-        return guard(session, signal, claim, (gate, checked) => work(gateConnection(connection, gate), checked), complete);
+        const inside = (gate: Gate, checked: typeof complete): Promise<void> => refuseStrayWrites(pool, () => work(gateConnection(connection, gate), checked));
+        return guard(session, signal, claim, inside, complete);
       };
       return untilEnded(transaction(guarded, timeoutMs, claim, signal, isolation), signal);
     },

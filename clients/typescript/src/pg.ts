@@ -1,6 +1,6 @@
 import { endInServer, untilEnded } from "./cancel.js";
 import type { InboxDatabase, Parameters } from "./database.js";
-import { gateConnection } from "./gate.js";
+import { type Gate, gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
 import { type IsolationLevel, limitIdleTime, OwnLevel } from "./isolation.js";
 import { listenBeside } from "./listen.js";
@@ -8,6 +8,7 @@ import { queryPrepared } from "./prepared.js";
 import { mentions, numberParameters, type Row, rawSession, type Value } from "./session.js";
 import { closeIdle, connect, destroySocket } from "./silence.js";
 import { type AnyStatement, change, statementsFor } from "./statements.js";
+import { refuseStrayWrites } from "./strays.js";
 import { ignore } from "./streams.js";
 import { deadline, inTime, NO_TIMEOUT_MS } from "./timeout.js";
 
@@ -105,7 +106,8 @@ function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): I
       signal.throwIfAborted();
       await run(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN");
       const complete = (parameters: Parameters): Promise<number> => execute(timed, "complete", parameters, timeoutMs);
-      await guard(rawSession("postgresql", run), signal, claimed, (gate, checked) => work(gateConnection(client, gate), checked), complete);
+      const inside = (gate: Gate, checked: typeof complete): Promise<void> => refuseStrayWrites(pool, () => work(gateConnection(client, gate), checked));
+      await guard(rawSession("postgresql", run), signal, claimed, inside, complete);
       await run("COMMIT");
       close(false);
     } catch (error) {

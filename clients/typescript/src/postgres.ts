@@ -27,6 +27,7 @@ export function fromPostgres<Tx extends PostgresSql>(sql: PostgresPool<Tx>): Inb
   return fromDriver<Tx>({
     connections: sql.options.max,
     ...postgresPool(sql),
+    sharedPool: () => sql,
     listen: listenBeside(sql),
     session: postgresSession,
     transaction: (work, _, level) => begin(sql, work, level),

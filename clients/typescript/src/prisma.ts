@@ -1,7 +1,7 @@
 import type { EventEmitter } from "node:events";
 
 import type { InboxDatabase } from "./database.js";
-import { fromDriver, type Transactions } from "./driver.js";
+import { type Driver, fromDriver, type Transactions } from "./driver.js";
 import { type Gate, refusal } from "./gate.js";
 import { dialectOf, numberParameters, property, type Row, type Session, type Value } from "./session.js";
 import { NO_TIMEOUT_MS } from "./timeout.js";
@@ -39,7 +39,7 @@ export function fromPrisma<Tx extends PrismaClient>(
   return fromDriver<Tx>({
     connections,
     pool,
-    innerPool: findPool(prisma),
+    ...findPool(prisma),
     session: prismaSession,
     transaction,
     // Prisma keeps a connection only for a transaction, so the commit comes early and leaves nothing to Prisma's own.
@@ -57,22 +57,22 @@ interface AdapterFactory {
   connect(): Promise<{ underlyingDriver?(): EventEmitter }>;
 }
 
-const pools = new WeakMap<AdapterFactory, unknown>();
+const pools = new WeakMap<AdapterFactory, { shared: unknown; inner: unknown }>();
 
 /** Prisma hides the pool that its adapter has made, so this watches the adapter make it. */
-function findPool(prisma: PrismaClient): () => unknown {
+function findPool(prisma: PrismaClient): Pick<Driver<never>, "innerPool" | "sharedPool"> {
   const factory = property(prisma, "_engineConfig", "adapter") as AdapterFactory | undefined;
   if (typeof factory?.connect === "function" && !pools.has(factory)) {
-    pools.set(factory, factory.externalPool);
+    pools.set(factory, { shared: factory.externalPool, inner: factory.externalPool });
     const connect = factory.connect.bind(factory);
     factory.connect = async () => {
       const adapter = await connect();
       const pool = adapter.underlyingDriver?.();
-      pools.set(factory, pool && "activeConnections" in pool ? collectConnections(pool) : pool);
+      pools.set(factory, { shared: pool, inner: pool && "activeConnections" in pool ? collectConnections(pool) : pool });
       return adapter;
     };
   }
-  return () => factory && pools.get(factory);
+  return { innerPool: () => factory && pools.get(factory)?.inner, sharedPool: () => factory && pools.get(factory)?.shared };
 }
 
 /** A pool of `mariadb` hides its connections in turn. */

@@ -9,6 +9,7 @@ from ._json import JsonText
 from ._message import Message
 from ._options import Options
 from ._outbox import OutboxMessage
+from ._strays import outside_of_transaction
 from ._workers import AsyncInboxWorker, InboxWorker
 
 __all__ = [
@@ -21,4 +22,5 @@ __all__ = [
     "Message",
     "Options",
     "OutboxMessage",
+    "outside_of_transaction",
 ]

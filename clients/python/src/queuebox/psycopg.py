@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
@@ -12,6 +12,7 @@ from psycopg import AsyncConnection, AsyncCursor, Connection, Cursor
 from psycopg.pq import TransactionStatus
 from psycopg.rows import dict_row
 
+from ._borrowed import watch_pool
 from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transaction, result_of
 from ._deadlines import watch_checks, watch_connection
 from ._errors import AttemptError
@@ -19,6 +20,7 @@ from ._outbox import OutboxMessage, insert
 from ._sessions import close_psycopg, cut_socket
 from ._sql import pyformat
 from ._stand_in import stand_in
+from ._strays import refuse_stray_writes
 from ._trace_column import TraceColumn
 
 if TYPE_CHECKING:
@@ -72,16 +74,19 @@ def _require_transaction(tx: Connection[Any] | AsyncConnection[Any]) -> None:
 
 
 class _Transaction(Transaction[Connection[Any]]):
-    def __init__(self, connection: Connection[Any], borrowed: ExitStack) -> None:
-        self._borrowed = borrowed
+    def __init__(self, pool: object, connection: Connection[Any], borrowed: ExitStack) -> None:
+        self._pool, self._borrowed = pool, borrowed
         self.driver, self._cursor = connection, Cursor(connection, row_factory=dict_row)
 
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         cursor = self._cursor.execute(pyformat(sql), parameters or {})
         return Result([] if cursor.rownumber is None else list(cursor.fetchall()), cursor.rowcount)
 
-    def for_handler(self) -> AbstractAsyncContextManager[Connection[Any]]:
-        return stand_in(self.driver)
+    @asynccontextmanager
+    async def for_handler(self) -> AsyncIterator[Connection[Any]]:
+        with refuse_stray_writes(self._pool, self.driver.pgconn):
+            async with stand_in(self.driver) as given:
+                yield given
 
     async def discard(self) -> None:
         close_psycopg(self.driver)
@@ -89,16 +94,19 @@ class _Transaction(Transaction[Connection[Any]]):
 
 
 class _AsyncTransaction(Transaction[AsyncConnection[Any]]):
-    def __init__(self, connection: AsyncConnection[Any], borrowed: AsyncExitStack) -> None:
-        self._borrowed = borrowed
+    def __init__(self, pool: object, connection: AsyncConnection[Any], borrowed: AsyncExitStack) -> None:
+        self._pool, self._borrowed = pool, borrowed
         self.driver, self._cursor = connection, AsyncCursor(connection, row_factory=dict_row)
 
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:
         cursor = await self._cursor.execute(pyformat(sql), parameters or {})
         return Result([] if cursor.rownumber is None else list(await cursor.fetchall()), cursor.rowcount)
 
-    def for_handler(self) -> AbstractAsyncContextManager[AsyncConnection[Any]]:
-        return stand_in(self.driver)
+    @asynccontextmanager
+    async def for_handler(self) -> AsyncIterator[AsyncConnection[Any]]:
+        with refuse_stray_writes(self._pool, self.driver.pgconn):
+            async with stand_in(self.driver) as given:
+                yield given
 
     async def discard(self) -> None:
         cut_socket(self.driver)
@@ -114,6 +122,7 @@ class _Adapter(Adapter[Connection[Any]]):
     def __init__(self, pool: ConnectionPool[Any]) -> None:
         self.dialect, self.can_listen, self.connections, self._pool = "postgresql", True, pool.max_size, pool
         watch_checks(pool, "_check")
+        watch_pool(pool)
 
     async def close_idle(self) -> None:
         if hasattr(self._pool, "drain"):
@@ -125,7 +134,7 @@ class _Adapter(Adapter[Connection[Any]]):
             connection = borrowed.enter_context(self._pool.connection())
             watch_connection(connection)
             with connection.transaction():
-                yield _Transaction(connection, borrowed)
+                yield _Transaction(self._pool, connection, borrowed)
                 return
         raise AttemptError("raised psycopg.Rollback")
 
@@ -139,6 +148,7 @@ class _AsyncAdapter(Adapter[AsyncConnection[Any]]):
     def __init__(self, pool: AsyncConnectionPool[Any]) -> None:
         self.dialect, self.can_listen, self.connections, self._pool = "postgresql", True, pool.max_size, pool
         watch_checks(pool, "_check")
+        watch_pool(pool)
 
     async def close_idle(self) -> None:
         if hasattr(self._pool, "drain"):
@@ -150,7 +160,7 @@ class _AsyncAdapter(Adapter[AsyncConnection[Any]]):
             connection = await borrowed.enter_async_context(self._pool.connection())
             watch_connection(connection)
             async with connection.transaction():
-                yield _AsyncTransaction(connection, borrowed)
+                yield _AsyncTransaction(self._pool, connection, borrowed)
                 return
         raise AttemptError("raised psycopg.Rollback")
 

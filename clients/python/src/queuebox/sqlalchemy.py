@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any, TypeVar
 from uuid import UUID
 
-from sqlalchemy import Connection, Engine, QueuePool, text
+from sqlalchemy import Connection, Engine, QueuePool, event, text
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from ._database import Adapter, AsyncDatabase, Database, Result, Row, Transaction
@@ -16,6 +16,7 @@ from ._deadlines import watch_checks, watch_connection
 from ._errors import AttemptError, refuse_late_call
 from ._outbox import OutboxMessage, insert
 from ._sql import dialect_of
+from ._strays import check_statement, refuse_stray_writes
 from ._trace_column import TraceColumn
 
 if TYPE_CHECKING:
@@ -109,10 +110,15 @@ def _pin(session: Session, connection: Connection) -> Iterator[None]:
     if type(session).get_bind is not Session.get_bind:
         vars(session)["get_bind"] = get_bind
     try:
-        yield
+        with refuse_stray_writes(connection.engine.url, connection):
+            yield
     finally:
         # Each query and each flush asks for its connection.
         vars(session)["get_bind"] = refuse_late_call
+
+
+def _check_statement(connection: Connection, _cursor: object, sql: str, *_: object) -> None:
+    check_statement(connection.engine.url, connection, sql)
 
 
 def _finish(connection: Connection, tx: _Transaction) -> None:
@@ -183,6 +189,8 @@ class _Adapter(Adapter[Any]):
             self.connections = engine.pool.size() + overflow
         self._engine = engine
         watch_checks(engine.dialect, "do_ping")
+        if not event.contains(engine, "before_cursor_execute", _check_statement):
+            event.listen(engine, "before_cursor_execute", _check_statement)
 
     async def close_idle(self) -> None:
         # SQLAlchemy does this itself when a connection breaks. Unlike `dispose`, it waits for no silent connection.

@@ -17,12 +17,14 @@ import {
   type InboxMessage,
   type InboxOptions,
   InboxWorker,
+  outsideOfTransaction,
   publish,
 } from "../../dist/index.js";
 import { databases, eventually, receive, settled, type TestDatabase } from "../databases.ts";
 import { type Driver, drivers } from "./drivers.ts";
 
 const ENDED = /^handler: ended the worker's transaction/;
+const STRAY = (error: Error): boolean => /writes outside of the worker's transaction/.test(`${error} ${error.cause}`);
 
 /** Runs a worker until `until` is ready. */
 async function work<Tx>(
@@ -86,6 +88,25 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, connect: (
       { topic, payload, key, headers, scheduledAt: scheduled_at, maxAttempts: max_attempts, id, traceParent: trace_parent },
       message,
     );
+  });
+
+  await t.test("a handler's write with the pool is refused, unless it is meant to repeat", async () => {
+    await receive(database, null);
+    // The request of another user writes while the handler runs.
+    const begun = Promise.withResolvers<void>();
+    const other = begun.promise.then(() => write(pool, "of another request"));
+    await new InboxWorker(inbox, { source: "orders" }).handleDue(async (_, tx) => {
+      begun.resolve();
+      await run(pool, "SELECT 1");
+      await assert.rejects(async () => run(pool, "/* note */ INSERT INTO effects VALUES ('stray')"), STRAY);
+      await assert.rejects(async () => transaction(async (own) => void (await write(own, "stray"))), STRAY);
+      // A tagged template of postgres.js calls the pool itself, which the library cannot watch.
+      if (typeof pool !== "function" || "client" in pool) await assert.rejects(async () => write(pool, "stray"), STRAY);
+      await outsideOfTransaction(() => write(pool, "may repeat"));
+      await other;
+      await write(tx, "once");
+    });
+    assert.deepEqual(await effects(database), ["may repeat", "of another request", "once"]);
   });
 
   await t.test("a handler gets every field, and its writes are committed with the end of the message", async () => {
