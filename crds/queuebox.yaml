@@ -3822,8 +3822,8 @@ spec:
                           type: string
                         payloadAs:
                           description: |-
-                            How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
-                            digits. $rawJson() puts such a string into the result as JSON. Default Json.
+                            How the expression gets a payload. Json: parsed. Text: as a string with its JSON, exactly as it is stored.
+                            $rawJson() puts such a string into the result as JSON. Default Json.
                           enum:
                           - Json
                           - Text
@@ -4576,8 +4576,8 @@ spec:
                         type: string
                       payloadAs:
                         description: |-
-                          How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
-                          digits. $rawJson() puts such a string into the result as JSON. Default Json.
+                          How the expression gets a payload. Json: parsed. Text: as a string with its JSON, exactly as it is stored.
+                          $rawJson() puts such a string into the result as JSON. Default Json.
                         enum:
                         - Json
                         - Text
@@ -6898,8 +6898,8 @@ spec:
                     type: string
                   payloadAs:
                     description: |-
-                      How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
-                      digits. $rawJson() puts such a string into the result as JSON. Default Json.
+                      How the expression gets a payload. Json: parsed. Text: as a string with its JSON, exactly as it is stored.
+                      $rawJson() puts such a string into the result as JSON. Default Json.
                     enum:
                     - Json
                     - Text
@@ -7062,8 +7062,7 @@ spec:
               aggregateIdPath:
                 description: |-
                   JSONPath of the aggregate ID in the body, or a list of them. Messages with the same aggregate ID are handled one
-                  at a time, oldest first. With consumption pull, later ones pass a message that waits for its next attempt, unless
-                  the worker sets keepOrder.
+                  at a time, oldest first.
                 x-kubernetes-preserve-unknown-fields: true
               aggregateIdPrefix:
                 description: |-
@@ -9949,8 +9948,8 @@ spec:
                     type: string
                   payloadAs:
                     description: |-
-                      How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
-                      digits. $rawJson() puts such a string into the result as JSON. Default Json.
+                      How the expression gets a payload. Json: parsed. Text: as a string with its JSON, exactly as it is stored.
+                      $rawJson() puts such a string into the result as JSON. Default Json.
                     enum:
                     - Json
                     - Text

@@ -127,8 +127,8 @@ spec:
                         type: string
                       payloadAs:
                         description: |-
-                          How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
-                          digits. $rawJson() puts such a string into the result as JSON. Default Json.
+                          How the expression gets a payload. Json: parsed. Text: as a string with its JSON, exactly as it is stored.
+                          $rawJson() puts such a string into the result as JSON. Default Json.
                         enum:
                         - Json
                         - Text
@@ -2449,8 +2449,8 @@ spec:
                     type: string
                   payloadAs:
                     description: |-
-                      How the expression gets a payload. Json: parsed. Text: as a string with its JSON, so that numbers keep all their
-                      digits. $rawJson() puts such a string into the result as JSON. Default Json.
+                      How the expression gets a payload. Json: parsed. Text: as a string with its JSON, exactly as it is stored.
+                      $rawJson() puts such a string into the result as JSON. Default Json.
                     enum:
                     - Json
                     - Text

@@ -136,3 +136,26 @@ async fn the_id_of_a_scheduled_message_cancels_its_copies() {
     assert_eq!(cancel(1).await.1, json!({ "cancelled": 2 }));
     assert_eq!(world.memory.states(), [State::Pending]);
 }
+
+#[tokio::test]
+async fn a_scheduled_message_leaves_early_only_after_a_confirmation() {
+    let world = open();
+    let in_a_month = jiff::Timestamp::now().as_microsecond() + 30 * 86_400_000_000;
+    let row = HistoryRow { scheduled_at_us: in_a_month, attempt: 0, ..outbox_row(1, State::Pending, "account.delete") };
+    world.add([row.clone()]);
+    let page = get(&world, &format!("/console/messages/outbox/{}", row.id)).await.2;
+    assert!(!page.contains("Try now"), "{page}");
+    let question = get(&world, &link(&page, "Send early…")).await.2;
+    assert!(question.contains("scheduled") && question.contains("class=\"confirm\""), "{question}");
+}
+
+#[tokio::test]
+async fn a_preview_says_which_id_the_receiver_will_see() {
+    let world = open();
+    world.add([dead(1, "HTTP 500")]);
+    world.memory.add(Scope::Inbox, inbox_row(2, State::Dead, "stripe", "evt_2"));
+    for (table, sentence) in [("outbox", "under the same id"), ("inbox", "a forwarded one under a new id")] {
+        let preview = get(&world, &format!("/console/dead-letters/replay?table={table}&createdAfter=2000-01-01T00:00:00Z")).await.2;
+        assert!(preview.contains(sentence), "{preview}");
+    }
+}
