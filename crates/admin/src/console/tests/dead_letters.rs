@@ -155,7 +155,10 @@ async fn a_preview_says_which_id_the_receiver_will_see() {
     world.add([dead(1, "HTTP 500")]);
     world.memory.add(Scope::Inbox, inbox_row(2, State::Dead, "stripe", "evt_2"));
     for (table, sentence) in [("outbox", "under the same id"), ("inbox", "a forwarded one under a new id")] {
-        let preview = get(&world, &format!("/console/dead-letters/replay?table={table}&createdAfter=2000-01-01T00:00:00Z")).await.2;
+        let preview =
+            get(&world, &format!("/console/dead-letters/replay?table={table}&createdAfter=2000-01-01T00:00:00Z"))
+                .await
+                .2;
         assert!(preview.contains(sentence), "{preview}");
     }
 }

@@ -195,6 +195,13 @@ impl Dispatcher {
             let now = Instant::now();
             heartbeat.beat(now);
             if let Some(done) = self.stopping.take() {
+                if !self.publishes.is_empty() {
+                    let requests = self.publishes.len();
+                    tracing::warn!(
+                        requests,
+                        "cutting off requests at drainTimeout; they may still arrive, and are sent again"
+                    );
+                }
                 self.publishes.abort_all();
                 let _ = done.send(());
                 return self.show_state(now);
