@@ -19,9 +19,9 @@ impl Denied {
     /// Reads `Permissions Violation for Publish to "subject"`, or the same for a subscription.
     pub(crate) fn parse(error: &str) -> Option<Self> {
         let (action, rest) = error.split_once('"')?;
-        let (subject, _) = rest.split_once('"')?;
+        let subject = unquote(rest)?;
         match action.to_ascii_lowercase().as_str() {
-            "permissions violation for publish to " => Some(Self::Publish(subject.to_owned())),
+            "permissions violation for publish to " => Some(Self::Publish(subject)),
             "permissions violation for subscription to " => Some(Self::Subscribe),
             _ => None,
         }
@@ -33,6 +33,24 @@ impl Denied {
             Self::Publish(subject) => subject.starts_with("$JS.") && subject.contains(request),
             Self::Subscribe => true,
         }
+    }
+}
+
+/// Reads up to the closing quote. The server escapes a subject as Go does, and no subject has a control character.
+fn unquote(text: &str) -> Option<String> {
+    let (mut characters, mut subject) = (text.chars(), String::new());
+    loop {
+        subject.push(match characters.next()? {
+            '"' => return Some(subject),
+            '\\' => match characters.next()? {
+                kind @ ('u' | 'U') => {
+                    let digits: String = characters.by_ref().take(if kind == 'u' { 4 } else { 8 }).collect();
+                    char::from_u32(u32::from_str_radix(&digits, 16).ok()?)?
+                }
+                escaped => escaped,
+            },
+            plain => plain,
+        });
     }
 }
 

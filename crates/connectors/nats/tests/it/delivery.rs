@@ -149,7 +149,7 @@ async fn without_jetstream_a_forbidden_message_fails() {
     };
     let forbidden = Err("forbidden".to_owned());
     for _ in 0..2 {
-        let topics = ["secret.a", "open.a", "secret.a", "secret.b"].map(str::to_owned);
+        let topics = ["secret.a", "open.a", "secret.a", "secret.\"\\ü\u{200b}\u{e0001}"].map(str::to_owned);
         let outcomes = futures::future::join_all(topics.map(publish)).await;
         assert_eq!(outcomes, [forbidden.clone(), Ok(()), forbidden.clone(), forbidden.clone()]);
     }
