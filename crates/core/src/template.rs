@@ -154,6 +154,11 @@ pub enum TemplateError {
 #[error("the message has no value for {0}")]
 pub struct MissingValue(String);
 
+/// Refuses a topic such as `orders.`, which a Source makes of a message without an event type.
+fn whole_topic(topic: &str) -> Result<&str, MissingValue> {
+    if topic.split('.').any(str::is_empty) { Err(MissingValue("a part of its topic".to_owned())) } else { Ok(topic) }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Part {
     Literal(String),
@@ -290,6 +295,7 @@ impl Template {
         for part in &self.parts {
             match part {
                 Part::Literal(literal) => out.push_str(literal),
+                Part::Value(Placeholder::Topic) if self.missing.is_none() => out.push_str(whole_topic(context.topic)?),
                 Part::Value(placeholder) => match (placeholder.value(context), &self.missing) {
                     (Some(value), default) if !value.is_empty() || default.is_some() => out.push_str(&value),
                     (_, Some(default)) => out.push_str(default),
@@ -361,7 +367,7 @@ impl Address {
     pub fn render(&self, context: &TemplateContext<'_>) -> Result<String, MissingValue> {
         let (name, value) = match self {
             Self::Column(Column::AggregateType) => ("aggregate_type", context.aggregate_type),
-            Self::Column(Column::Topic) => ("topic", Some(context.topic)),
+            Self::Column(Column::Topic) => return whole_topic(context.topic).map(str::to_owned),
             Self::Column(Column::Key) => ("key", context.key),
             Self::Template(template) => return template.render(context),
         };
@@ -499,6 +505,11 @@ mod tests {
             let template = parse(&format!("orders.{{{{ {name} }}}}"));
             let error = template.render_key(&keyless).unwrap_err().to_string();
             assert_eq!(error, format!("the message has no value for {{{{ {name} }}}}"));
+        }
+        for topic in ["orders.", ".paid", "orders..eu"] {
+            let untyped = TemplateContext { topic, ..context() };
+            assert!(parse("{{ topic }}").render_key(&untyped).is_err(), "{topic}");
+            assert!(Address::Column(Column::Topic).render(&untyped).is_err(), "{topic}");
         }
         assert_eq!(parse("{{ key }}").render_key(&keyless).as_deref(), Ok(""));
         assert!(Address::Template(parse("{{ key }}")).render(&keyless).is_err());

@@ -84,11 +84,11 @@ async fn zero_bytes_are_a_message_if_headers_name_their_type() {
         .routes(&[("**", &["broker"])]);
     world.start().await;
     let empty = |content_type| row(&world, "order", b"", content_type);
-    let forwarded = empty(None).set("headers", r#"'{"x-inbox-id": "7"}'"#);
-    world.db.insert_all([empty(None), empty(Some("tombstone")), forwarded]).await;
-    let arrived = line.wait_arrived("all records", |all| all.len() == 3).await;
+    let forwarded = |content_type| empty(content_type).set("headers", r#"'{"x-inbox-id": "7"}'"#);
+    world.db.insert_all([empty(None), empty(Some("tombstone")), forwarded(None), forwarded(Some("tombstone"))]).await;
+    let arrived = line.wait_arrived("all records", |all| all.len() == 4).await;
     let records: Vec<_> = arrived.iter().map(|it| (it.header("content-type"), it.is_tombstone)).collect();
-    assert_eq!(records, [(PROTOBUF, false), ("", true), ("", true)]);
+    assert_eq!(records, [(PROTOBUF, false), ("", true), ("", true), ("tombstone", false)]);
     world.finish().await;
 }
 

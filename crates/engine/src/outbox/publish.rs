@@ -377,14 +377,15 @@ impl Publisher {
     }
 
     /// Decides whether zero bytes are a tombstone. Protobuf writes a message with only default values as zero bytes, so a
-    /// content type in any of the headers makes them a message. The inbox gives all its empty messages a type of their own.
+    /// content type in any of the headers makes them a message. For a received message, the inbox has decided that.
     fn format_of_empty(&self, stored: Format, headers: &[(String, String)]) -> Format {
         let templates = &self.destination.settings.header_templates;
         let mut names = headers.iter().map(|(name, _)| name).chain(templates.iter().map(|(name, _)| name));
         let is_type = |name: &String| name.eq_ignore_ascii_case("content-type");
         let has_type = names.any(is_type) || self.destination.header_names.iter().any(is_type);
         match stored {
-            Format::Absent if has_type && headers::last(headers, headers::INBOX_ID).is_none() => Format::Bytes(None),
+            _ if headers::last(headers, headers::INBOX_ID).is_some() => stored,
+            Format::Absent if has_type => Format::Bytes(None),
             _ if stored.content_type() == Some(TOMBSTONE_TYPE) => Format::Absent,
             _ => stored,
         }
