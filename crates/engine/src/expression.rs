@@ -113,12 +113,12 @@ impl Program {
 /// What an expression is evaluated on.
 struct Input {
     value: JValue,
-    has_long_numbers: bool,
+    numbers: long_numbers::Found,
 }
 
 impl From<JValue> for Input {
     fn from(value: JValue) -> Self {
-        Self { value, has_long_numbers: false }
+        Self { value, numbers: long_numbers::Found::default() }
     }
 }
 
@@ -411,7 +411,7 @@ fn evaluate_on(
             EvaluationError::new(format!("the expression must not nest deeper than {} levels", bounds.max_depth))
         }
         // The codes of wrong types.
-        Some(code) if data.has_long_numbers && (code.starts_with('T') || matches!(code, "D1002" | "D3070")) => {
+        Some(code) if data.numbers.has_long && (code.starts_with('T') || matches!(code, "D1002" | "D3070")) => {
             EvaluationError::new(format!("{}; {}", error.message(), long_numbers::ADVICE))
         }
         _ => EvaluationError::new(error.message()),
@@ -429,7 +429,7 @@ fn try_once(
 ) -> Result<JValue, EvaluatorError> {
     let mut context = Context::new();
     strings::bind(&program.checked, &mut context)?;
-    if data.has_long_numbers {
+    if !data.numbers.is_empty() {
         long_numbers::bind(&mut context)?;
     }
     for (name, value) in &variables.0 {
@@ -448,10 +448,10 @@ fn try_once(
     #[cfg(test)]
     evaluator.register_fn("holdUp", tests::hold_up)?;
     strings::register(&program.checked, &mut evaluator, bounds.memory.string_max() as usize, exceeded)?;
-    if !data.has_long_numbers {
+    if data.numbers.is_empty() {
         return evaluator.evaluate(&program.ast, &data.value);
     }
-    long_numbers::register(&mut evaluator)?;
+    long_numbers::register(&data.numbers, &mut evaluator)?;
     evaluator.evaluate(program.for_long_numbers.get_or_init(|| long_numbers::adapt(&program.ast)), &data.value)
 }
 
@@ -493,13 +493,13 @@ fn read_text(input: &[u8], bytes_max: u64) -> Result<Input, EvaluationError> {
 /// foreign visitors as an object.
 fn read(input: &[u8], bytes_max: u64) -> Result<Input, EvaluationError> {
     let mut builder =
-        Builder { root: JValue::Null, open: Vec::new(), has_long_numbers: false, bytes_left: Some(bytes_max) };
+        Builder { root: JValue::Null, open: Vec::new(), numbers: Default::default(), bytes_left: Some(bytes_max) };
     json::scan(input, json::Limits::default(), &mut builder)
         .map_err(|problem| EvaluationError::new(format!("input: {problem}")))?;
     if builder.bytes_left.is_none() {
         return Err(EvaluationError::too_large("the parsed input would take", bytes_max));
     }
-    Ok(Input { value: builder.root, has_long_numbers: builder.has_long_numbers })
+    Ok(Input { value: builder.root, numbers: builder.numbers })
 }
 
 /// A container that is being read: the members of an object come with the name of the next one.
@@ -511,7 +511,7 @@ enum Open {
 struct Builder {
     root: JValue,
     open: Vec<Open>,
-    has_long_numbers: bool,
+    numbers: long_numbers::Found,
     /// Of the memory for the input. `None` once it is used up: nothing is built from then on.
     bytes_left: Option<u64>,
 }
@@ -559,10 +559,12 @@ impl<'a> Sink<'a> for Builder {
                 _ => return,
             },
             Scalar::Number(digits) if json::survives_double(digits) => {
-                JValue::Number(digits.parse().unwrap_or(f64::NAN))
+                let number = digits.parse().unwrap_or(f64::NAN);
+                self.numbers.note(digits, number);
+                JValue::Number(number)
             }
             Scalar::Number(digits) if self.take(memory::LONG_NUMBER + digits.len() as u64) => {
-                self.has_long_numbers = true;
+                self.numbers.has_long = true;
                 long_numbers::carry(digits)
             }
             Scalar::Number(_) => return,

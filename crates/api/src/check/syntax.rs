@@ -9,8 +9,8 @@ use crate::{
     value::OneOrMany,
 };
 
-/// The first integer outside of strings that a double would change. The parsed expression no longer has its digits.
-fn rounded_integer(expression: &str) -> Option<String> {
+/// The first number outside of strings that a double would change. The parsed expression no longer has its digits.
+fn rounded_number(expression: &str) -> Option<String> {
     let (mut quote, mut is_escaped, mut code) = (None, false, String::new());
     for character in expression.chars() {
         match quote {
@@ -21,9 +21,13 @@ fn rounded_integer(expression: &str) -> Option<String> {
         }
         code.push(if quote.is_some() { ' ' } else { character });
     }
-    let words = code.split(|character: char| !character.is_alphanumeric() && !matches!(character, '.' | '_'));
-    let mut integers = words.filter(|word| word.len() > 15 && word.bytes().all(|byte| byte.is_ascii_digit()));
-    integers.find(|digits| digits.parse::<f64>().is_ok_and(|double| double.to_string() != *digits)).map(str::to_owned)
+    let mut words = code.split(|character: char| !character.is_alphanumeric() && !matches!(character, '.' | '_'));
+    let significant = |number: &str| number.replace('.', "").trim_matches('0').to_owned();
+    let is_changed = |word: &&str| {
+        word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.'))
+            && word.parse::<f64>().is_ok_and(|double| significant(&double.to_string()) != significant(word))
+    };
+    words.find(is_changed).map(str::to_owned)
 }
 
 impl Checker<'_> {
@@ -34,8 +38,10 @@ impl Checker<'_> {
         if let Err(error) = jsonata_core::parser::parse(expression) {
             return self.error(path, format!("invalid JSONata expression: {error}"));
         }
-        if let Some(number) = rounded_integer(expression) {
-            let hint = format!("compare strings, as in $string(id) = \"{number}\", or send $rawJson(\"{number}\")");
+        if let Some(number) = rounded_number(expression) {
+            let hint = format!(
+                "write fewer digits, compare strings, as in $string(id) = \"{number}\", or send $rawJson(\"{number}\")"
+            );
             return self.error(path, format!("JSONata would round the number {number}; {hint}"));
         }
         if let Some(name) = variables::unknown(expression, known).first() {

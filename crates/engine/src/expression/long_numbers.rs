@@ -3,8 +3,11 @@
 //! The library's numbers are doubles. So a long number is an object there, whose only name is a random mark and the digits.
 //! Copying keeps it, and whatever would compute with it fails, because it is not a number. For an input that has one, the
 //! expression is changed so that comparisons, `&`, `$string`, `$number` and `$type` know it.
+//!
+//! JSONata writes a fraction into a string with 15 digits. So a *fine fraction* of the input, which a double holds with 16
+//! or 17, becomes a long number just before that. Two times in microseconds would otherwise give the same key.
 
-use std::{cmp::Ordering, sync::LazyLock};
+use std::{cmp::Ordering, collections::HashSet, rc::Rc, sync::LazyLock};
 
 use jsonata_core::{
     ast::{AstNode, BinaryOp},
@@ -20,6 +23,7 @@ use crate::json;
 static MARK: LazyLock<String> = LazyLock::new(|| format!("{}#", *raw_json::MARK));
 
 const IS_LONG: &str = "queueboxIsLong";
+const WITH_ALL_DIGITS: &str = "queueboxWithAllDigits";
 const SPELL_OUT: &str = "queueboxSpellOut";
 const AS_STRING: &str = "queueboxAsString";
 const COMPARE: &str = "queueboxCompare";
@@ -27,7 +31,11 @@ const COMPARE: &str = "queueboxCompare";
 /// Built-in functions, and what replaces them. `$map` passes an index as the second argument.
 static WRAPPERS: LazyLock<[(&str, Option<AstNode>); 3]> = LazyLock::new(|| {
     [
-        ("string", "function($v, $pretty)<x-x?:s>{ $queueboxSpellOut($queuebox_string($v, $pretty = true)) }"),
+        (
+            "string",
+            "function($v, $pretty)<x-x?:s>{ \
+             $queueboxSpellOut($queuebox_string($queueboxWithAllDigits($v), $pretty = true)) }",
+        ),
         ("number", "function($v)<x-:x>{ $queueboxIsLong($v) ? $v : $queuebox_number($v) }"),
         ("type", "function($v){ $queueboxIsLong($v) ? 'number' : $queuebox_type($v) }"),
     ]
@@ -36,6 +44,31 @@ static WRAPPERS: LazyLock<[(&str, Option<AstNode>); 3]> = LazyLock::new(|| {
 
 pub(super) const ADVICE: &str = "the input has a number with more digits than a double holds, which an expression can \
                                  only copy or compare; to round it, write $number($string(x))";
+
+/// Values can share their parts, so a search for fine fractions needs bounds.
+const SEARCHED_MAX: usize = 1_000_000;
+const DEPTH_MAX: usize = 200;
+
+/// The numbers of an input that need care.
+#[derive(Default)]
+pub(super) struct Found {
+    pub has_long: bool,
+    /// The bits of the fine fractions.
+    fine: Rc<HashSet<u64>>,
+}
+
+impl Found {
+    /// Takes a number that a double holds.
+    pub fn note(&mut self, digits: &str, number: f64) {
+        if digits.len() > 16 && number.fract() != 0.0 && format!("{number:.14e}").parse() != Ok(number) {
+            Rc::make_mut(&mut self.fine).insert(number.to_bits());
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        !self.has_long && self.fine.is_empty()
+    }
+}
 
 /// The value for a long number. Its empty array gives `*` and `**` nothing to find.
 pub(super) fn carry(digits: &str) -> JValue {
@@ -58,7 +91,12 @@ pub(super) fn adapt(ast: &AstNode) -> AstNode {
         if strings::is_concatenation(node) {
             *node = call(SPELL_OUT, vec![take(node)]);
             if let AstNode::Function { args, .. } = node {
-                strings::push_children(&mut args[0], &mut open);
+                let mut operands = Vec::new();
+                strings::push_children(&mut args[0], &mut operands);
+                for operand in operands {
+                    *operand = call(WITH_ALL_DIGITS, vec![take(operand)]);
+                    open.push(operand);
+                }
             }
             continue;
         }
@@ -81,14 +119,38 @@ pub(super) fn bind(context: &mut Context) -> Result<(), EvaluatorError> {
     WRAPPERS.iter().try_for_each(|(name, wrapper)| strings::bind_wrapper(name, wrapper.as_ref(), context))
 }
 
-pub(super) fn register(evaluator: &mut Evaluator) -> Result<(), EvaluatorError> {
+pub(super) fn register(found: &Found, evaluator: &mut Evaluator) -> Result<(), EvaluatorError> {
     fn argument(arguments: &[JValue], index: usize) -> &JValue {
         arguments.get(index).unwrap_or(&JValue::Undefined)
     }
+    let fine = Rc::clone(&found.fine);
+    evaluator.register_fn(WITH_ALL_DIGITS, move |all: &[JValue]| {
+        let mut left = if fine.is_empty() { 0 } else { SEARCHED_MAX };
+        Ok(with_all_digits(argument(all, 0), &fine, DEPTH_MAX, &mut left))
+    })?;
     evaluator.register_fn(IS_LONG, |all: &[JValue]| Ok(JValue::Bool(digits(argument(all, 0)).is_some())))?;
     evaluator.register_fn(SPELL_OUT, |all: &[JValue]| Ok(spell_out(argument(all, 0))))?;
     evaluator.register_fn(AS_STRING, |all: &[JValue]| Ok(as_string(argument(all, 0))))?;
     evaluator.register_fn(COMPARE, |all: &[JValue]| compare(argument(all, 0), argument(all, 1)))
+}
+
+/// Makes long numbers of the `fine` fractions in a value. It looks at no more than `left` values.
+fn with_all_digits(value: &JValue, fine: &HashSet<u64>, depth: usize, left: &mut usize) -> JValue {
+    if depth == 0 || *left == 0 {
+        return value.clone();
+    }
+    *left -= 1;
+    let mut within = |part| with_all_digits(part, fine, depth - 1, left);
+    match value {
+        JValue::Number(number) if fine.contains(&number.to_bits()) => {
+            carry(&super::number_text(*number).unwrap_or_default())
+        }
+        JValue::Array(items) => JValue::array(items.iter().map(within).collect()),
+        JValue::Object(members) => {
+            JValue::object(members.iter().map(|(name, it)| (name.clone(), within(it))).collect())
+        }
+        other => other.clone(),
+    }
 }
 
 /// Replaces each `{"MARK123":[]}` that the library has written into a string by its digits.

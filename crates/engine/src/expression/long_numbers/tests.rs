@@ -47,6 +47,15 @@ async fn generated_numbers_keep_their_digits() {
             let result = eval(source, &input).await.unwrap();
             assert!(same_number(&result, &number), "{source}: {number} became {result}");
         }
+        for source in [
+            "'' & a.n",
+            "($x := a; $x.n & '')",
+            "$string(a.n)",
+            "$substringBefore($substringAfter($string(a), ':'), '}')",
+        ] {
+            let result = eval(source, &input).await.unwrap();
+            assert!(same_number(result.trim_matches('"'), &number), "{source}: {number} became {result}");
+        }
         let key = Expression::compile("a.n").unwrap().attribute(input.into(), patient()).await.unwrap().unwrap();
         assert!(same_number(&key, &number), "{number} became the key {key}");
     }
@@ -80,6 +89,12 @@ async fn long_number_is_a_number_where_nothing_computes_with_it() {
     ] {
         assert_eq!(eval(source, &order()).await, Ok(expected), "{source}");
     }
+}
+
+#[tokio::test]
+async fn fine_fraction_keeps_its_digits_in_a_string_and_can_be_computed_with() {
+    let result = eval("['a-' & ts, '' & (0.1 + 0.2), $floor(ts)]", r#"{"ts":1736098395.123456}"#).await;
+    assert_eq!(result.unwrap(), r#"["a-1736098395.123456","0.3",1736098395]"#);
 }
 
 #[tokio::test]
