@@ -8,6 +8,7 @@ import pytest
 import stacks
 from conftest import Shop, django_shipments, done, eventually, only
 from django.db import transaction
+from psycopg.sql import SQL, Identifier
 from sqlalchemy import create_engine
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session, sessionmaker
@@ -62,6 +63,37 @@ def test_a_write_next_to_the_transaction_is_refused_unless_it_may_repeat(shop: S
     shop.receive("1")
     assert shop.handle_due(ship) == 1
     assert shop.sql("SELECT * FROM shipments ORDER BY 1") == [(2,), (3,)]
+
+
+@only("sqlalchemy")
+def test_changes_that_a_session_would_discard_fail_the_attempt(shop: Shop) -> None:
+    async def ship(message: Message, session: Any) -> None:
+        if message.payload == 4:
+            await shop.ship(type(session)(session.bind.engine), 4)
+        await shop.ship(session, message.payload)
+        if message.payload > 1:
+            await done(session.flush() if message.payload == 2 else session.commit())
+        await done(session.close())
+
+    shop.receive("1", "2", "3", "4")
+    with pytest.raises(Exception, match="closed its session|writes outside"):
+        shop.handle_due(ship, max_attempts=1)
+    assert shop.sql("SELECT * FROM shipments") == [(3,)]
+    assert shop.sql("SELECT count(*) FROM inbox WHERE state = 'dead'") == [(3,)]
+
+
+@only("psycopg postgresql")
+def test_a_composed_write_next_to_the_transaction_is_refused(shop: Shop) -> None:
+    async def ship(_: Message, tx: Any) -> None:
+        async with AsyncExitStack() as stack:
+            begun = shop.stack.begin()
+            own = await stack.enter_async_context(begun) if shop.is_async else stack.enter_context(begun)
+            composed = SQL("-- note\nINSERT INTO {} VALUES (1)").format(Identifier("shipments"))
+            await done(shop.stack.execute(own, composed.as_string() if "sqlalchemy" in shop.name else composed))
+
+    shop.receive("1")
+    with pytest.raises(Exception, match="writes outside"):
+        shop.handle_due(ship)
 
 
 @only("django")

@@ -78,7 +78,7 @@ SELECT JSON_ARRAYAGG(JSON_ARRAY(locked.id, locked.taken_over)) INTO @queuebox_cl
          LIMIT :batch
            FOR UPDATE SKIP LOCKED) locked
 -- Any other character set of the connection than utf8mb4 would garble messages, and fails here.
- WHERE '' COLLATE utf8mb4_bin = '';
+ WHERE '' COLLATE utf8mb4_bin = '' AND ~0 + (COALESCE(@@character_set_results, 'binary') NOT IN ('utf8mb4', 'binary')) > 0;
 
 -- 2. Claims what was locked. Without the named index, a small table is read from end to end, and waits for rows that others hold.
 UPDATE JSON_TABLE(@queuebox_claim, '$[*]' COLUMNS (

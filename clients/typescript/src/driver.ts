@@ -126,7 +126,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
       return inTime(claiming, timeoutMs, closeSilent).catch((error: unknown) => {
         // A claim that still waits for the pool cannot be withdrawn, and its messages would count as crashed.
         claiming.then((rows) => Promise.all(rows.map(release))).catch(() => {});
-        throw error;
+        throw withoutStatement(error);
       });
     },
     execute: (statement, parameters, timeoutMs) => inTime(executeAlone(statement, parameters, timeoutMs), timeoutMs, closeSilent),
@@ -186,6 +186,12 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
       return untilEnded(transact(), signal, (closes) => queries.cancel(claimed, timeoutMs, closes)).finally(() => running.delete(claimed));
     },
   };
+}
+
+/** Knex and Drizzle put the long text of a claim in front of the reason, which the log would then cut off. */
+function withoutStatement(error: unknown): unknown {
+  if (!(error instanceof Error) || !error.message.includes("lease_expires_at")) return error;
+  return error.cause ?? Object.assign(error, { message: error.message.replace(/^.* - /s, "") });
 }
 
 const SILENT = "the database did not respond in time";

@@ -15,11 +15,11 @@ const scopes = new AsyncLocalStorage<Scope | undefined>();
 const watched = new WeakSet<object>();
 
 /** The methods of the pools of `pg`, `mysql2`, `mariadb` and postgres.js, and of the client of Knex. */
-const RUN = ["query", "execute", "unsafe"];
+const RUN = ["query", "execute", "prepare", "unsafe"];
 const BORROW = ["connect", "getConnection"];
 const BEGIN = ["begin", "transaction"];
 
-const WRITE = /^(?:\s|\/\*.*?\*\/)*(?:insert|update|delete|merge|replace|with\b.*\b(?:insert\s+into|delete\s+from|update\s+\S+\s+set))\b/is;
+const WRITE = /^(?:\s|--[^\n]*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*(?:insert|update|delete|merge|replace|with\b.*\b(?:insert\s+into|delete\s+from|update\s+\S+\s+set))\b/is;
 
 /** Runs a write of a handler on another connection than `tx`. It commits at once, and repeats with each attempt. */
 export function outsideOfTransaction<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
@@ -49,9 +49,11 @@ function watch(pool: Record<string, Method>): void {
     pool[name] = function (this: unknown, ...given: unknown[]): unknown {
       const scope = scopes.getStore();
       if (scope?.pool !== pool || !scope.isRunning) return method.apply(this, given);
-      if (BORROW.includes(name)) return borrow(method.bind(this), given, scope);
-      if (BEGIN.includes(name) || isWrite(given)) throw refusal();
-      return method.apply(this, given);
+      if (BEGIN.includes(name)) return Promise.reject(refusal());
+      if (RUN.includes(name) && isWrite(given)) return refuse(given);
+      // A connection that is opened here, and the callers that wait for it, must not inherit the handler's context.
+      const call: Method = (...passed) => scopes.run(undefined, () => method.apply(this, passed));
+      return BORROW.includes(name) ? borrow(call, given, scope) : call(...given);
     };
   }
 }
@@ -61,8 +63,8 @@ function borrow(take: Method, [callback]: unknown[], scope: Scope): unknown {
   const standIn = (connection: object | undefined): object | undefined =>
     connection &&
     intercept(connection, (name, call, given) => {
-      if (scope.isRunning && RUN.includes(String(name)) && isWrite(given)) throw refusal();
-      return call(...given);
+      if (scope.isRunning && RUN.includes(String(name)) && isWrite(given)) return refuse(given);
+      return scopes.run(undefined, () => call(...given));
     });
   if (typeof callback !== "function") return (take() as Promise<object>).then(standIn);
   return take((error: unknown, connection?: object, ...rest: unknown[]) => callback(error, standIn(connection), ...rest));
@@ -72,6 +74,13 @@ function borrow(take: Method, [callback]: unknown[], scope: Scope): unknown {
 function isWrite([first, second]: unknown[]): boolean {
   const sql = typeof first === "string" ? first : (property(first, "text") ?? property(first, "sql") ?? property(second, "sql"));
   return typeof sql === "string" && WRITE.test(sql);
+}
+
+/** An error that is thrown among callbacks would end the process. */
+function refuse(given: unknown[]): void {
+  const callback = given.at(-1);
+  if (typeof callback !== "function") throw refusal();
+  process.nextTick(callback, refusal());
 }
 
 function refusal(): Error {

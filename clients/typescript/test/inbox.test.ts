@@ -46,7 +46,7 @@ for (const [kind, open] of Object.entries(databases)) {
         createdAt: new Date(row.created_at),
         attempt: 0,
       });
-      assert.equal(payload.id, 12345678901234567890);
+      assert.equal(payload.id, "12345678901234567890");
       assert.match(payloadText, /12345678901234567890/);
       const { aggregateId, eventType, correlationId, traceParent, headers } = messages.get("k0")!;
       assert.deepEqual([aggregateId, eventType, correlationId, traceParent, headers], [null, null, null, null, {}]);

@@ -100,5 +100,9 @@ test("47 a worker claims nothing through a character set that would garble it, o
     const handling = new InboxWorker(fromMysql(pool), { source: "orders" }).handleDue(() => {});
     await assert.rejects(handling, /'utf8mb4_bin' is not valid for CHARACTER SET '(latin1|utf8)/);
   }
+  const pool = mysql.createPool({ socketPath: process.env.QUEUEBOX_TEST_MYSQL_SOCKET ?? "", user: "root", database: database.address });
+  t.after(() => pool.end());
+  pool.pool.on("connection", (connection) => connection.query("SET character_set_results = latin1"));
+  await assert.rejects(new InboxWorker(fromMysql(pool), { source: "orders" }).handleDue(() => {}), /out of range/);
   assert.deepEqual(await database.sql("SELECT state FROM inbox"), [{ state: "pending" }]);
 });

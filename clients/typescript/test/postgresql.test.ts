@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, test } from "node:test";
 
-import { type InboxDatabase, type InboxHandler, InboxWorker } from "@alternayte/queuebox-inbox";
+import { fromPg, type InboxDatabase, type InboxHandler, InboxWorker } from "@alternayte/queuebox-inbox";
 import pg from "pg";
 
 import { databases, receive, settled, type TestDatabase } from "./databases.ts";
@@ -77,4 +77,21 @@ test("16 a worker outlives an outage of its database, and nothing is done twice"
   await work(retrying, inbox, handler, 3000);
   const effects = await database.sql("SELECT effect FROM effects ORDER BY effect");
   assert.deepEqual(effects.map((row) => row.effect), ["k0", "k1", "k2"]);
+});
+
+test("the callbacks of another request may write on a connection that a handler's read has opened", async (t) => {
+  const database = await databases.postgresql();
+  const pool = new pg.Pool({ database: database.address });
+  t.after(() => pool.end());
+  await receive(database, null);
+  const hasRead = Promise.withResolvers<void>();
+  const write = (done: (error?: Error) => void) => pool.query("SELECT 1", () => pool.query("INSERT INTO effects VALUES ('other')", done));
+  const others = hasRead.promise.then(() => Promise.all([1, 2, 3].map(() => new Promise(write))));
+  await new InboxWorker(fromPg(pool), { source: "orders" }).handleDue(async () => {
+    await Promise.all([1, 2, 3].map(() => pool.query("SELECT 1")));
+    hasRead.resolve();
+    assert.deepEqual(await others, [undefined, undefined, undefined]);
+    assert.match(String(await new Promise((done) => pool.query("-- note\nDELETE FROM effects", done))), /writes outside/);
+  });
+  assert.equal((await database.sql("SELECT * FROM effects")).length, 3);
 });

@@ -4,6 +4,8 @@ import inspect
 from collections.abc import Callable
 from typing import Any
 
+from psycopg.sql import Composable
+
 from ._strays import check_statement, is_in_handler
 
 
@@ -29,11 +31,12 @@ def _watch(pool: object, connection: Any) -> Any:
 
     def checked(name: str) -> Callable[..., Any]:
         def call(cursor: Any, query: object, *arguments: Any, **named: Any) -> Any:
-            check_statement(pool, cursor.connection.pgconn, query)
+            text = query.as_string(cursor) if isinstance(query, Composable) else query
+            check_statement(pool, cursor.connection.pgconn, text)
             return getattr(base, name)(cursor, query, *arguments, **named)
 
         return call
 
-    methods = {name: checked(name) for name in ("execute", "executemany")}
+    methods = {name: checked(name) for name in ("execute", "executemany", "copy")}
     connection.cursor_factory = type(base.__name__, (base,), {"is_watched": True, **methods})
     return connection

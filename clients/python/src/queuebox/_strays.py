@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ._errors import AttemptError
 
 WRITE = re.compile(
-    r"(\s|/\*.*?\*/)*(insert|update|delete|merge|replace"
+    r"(\s|--[^\n]*\n|/\*([^*]|\*(?!/))*\*/)*(insert|update|delete|merge|replace|copy\b.*\bfrom\s+stdin"
     r"|with\b.*\b(insert\s+into|delete\s+from|update\s+\S+\s+set))\b",
     re.IGNORECASE | re.DOTALL,
 )
@@ -20,14 +20,16 @@ REFUSAL = (
 
 
 @dataclass
-class _Handler:
+class Handler:
     pool: object
     connection: object
     is_running: bool = True
     """A task that the handler has started may outlast it."""
+    has_open_writes: bool = False
+    """It has written on its own connection since the last end of a savepoint."""
 
 
-_current: ContextVar[_Handler | None] = ContextVar("queuebox_handler", default=None)
+_current: ContextVar[Handler | None] = ContextVar("queuebox_handler", default=None)
 
 
 @contextmanager
@@ -41,12 +43,12 @@ def outside_of_transaction() -> Iterator[None]:
 
 
 @contextmanager
-def refuse_stray_writes(pool: object, connection: object) -> Iterator[None]:
+def refuse_stray_writes(pool: object, connection: object) -> Iterator[Handler]:
     """Goes around a handler that must write with this connection of the pool."""
-    handler = _Handler(pool, connection)
+    handler = Handler(pool, connection)
     token = _current.set(handler)
     try:
-        yield
+        yield handler
     finally:
         handler.is_running = False
         _current.reset(token)
@@ -58,6 +60,12 @@ def is_in_handler() -> bool:
 
 def check_statement(pool: object, connection: object, sql: object) -> None:
     handler = _current.get()
-    is_stray = handler and handler.is_running and handler.connection is not connection and handler.pool == pool
-    if is_stray and isinstance(sql, str) and WRITE.match(sql):
-        raise AttemptError(REFUSAL)
+    if not handler or not handler.is_running or handler.pool != pool or not isinstance(sql, str):
+        return
+    if handler.connection is not connection:
+        if WRITE.match(sql):
+            raise AttemptError(REFUSAL)
+    elif sql.startswith(("RELEASE SAVEPOINT", "ROLLBACK TO SAVEPOINT")):
+        handler.has_open_writes = False
+    elif WRITE.match(sql):
+        handler.has_open_writes = True

@@ -99,7 +99,10 @@ def _execute(connection: Connection, sql: str, parameters: Row | None) -> Result
 
 @contextmanager
 def _pin(session: Session, connection: Connection) -> Iterator[None]:
-    """Keeps a session class with its own `get_bind`, as for read replicas, in the worker's transaction."""
+    """Keeps a session class with its own `get_bind`, as for read replicas, in the worker's transaction.
+
+    It also keeps a handler from losing its changes by closing the session.
+    """
     choose = session.get_bind
 
     def get_bind(*arguments: Any, **named: Any) -> Connection:
@@ -107,14 +110,28 @@ def _pin(session: Session, connection: Connection) -> Iterator[None]:
             raise AttemptError("would use another connection: let get_bind of the session return the worker's engine")
         return connection
 
+    def close() -> None:
+        if handler.has_open_writes or session.new or session.dirty or session.deleted:
+            raise AttemptError("closed its session, which would discard its changes: leave it open, or commit first")
+        type(session).close(session)
+
     if type(session).get_bind is not Session.get_bind:
         vars(session)["get_bind"] = get_bind
+    vars(session)["close"] = close
     try:
-        with refuse_stray_writes(connection.engine.url, connection):
+        with refuse_stray_writes(connection.engine.url, connection) as handler:
             yield
     finally:
+        del vars(session)["close"]
         # Each query and each flush asks for its connection.
         vars(session)["get_bind"] = refuse_late_call
+
+
+@event.listens_for(Session, "transient_to_pending")
+def _check_addition(session: Session, _instance: object) -> None:
+    """Refuses an object in another session at once, because the handler may never flush that."""
+    if isinstance(session.bind, Engine):
+        check_statement(session.bind.url, session.bind, "INSERT")
 
 
 def _check_statement(connection: Connection, _cursor: object, sql: str, *_: object) -> None:

@@ -90,6 +90,14 @@ async function testDriver(t: TestContext, kind: keyof typeof drivers, connect: (
     );
   });
 
+  await t.test("a claim that fails says why", async () => {
+    await database.sql("ALTER TABLE inbox RENAME TO elsewhere");
+    const lines: string[] = [];
+    await work(inbox, () => {}, () => eventually("a failure", () => lines.length > 0), { log: (line) => void lines.push(line) });
+    await database.sql("ALTER TABLE elsewhere RENAME TO inbox");
+    assert.match(lines[0] ?? "", /inbox.* does(n't| not) exist/);
+  });
+
   await t.test("a handler's write with the pool is refused, unless it is meant to repeat", async () => {
     await receive(database, null);
     // The request of another user writes while the handler runs.
