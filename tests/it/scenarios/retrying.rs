@@ -1,6 +1,6 @@
 //! Messages that are still being retried: users see them, and try them now, correct them or give them up.
 
-use queuebox_testkit::Browser;
+use queuebox_testkit::{Browser, Process};
 use serde_json::json;
 
 use super::{
@@ -191,6 +191,30 @@ async fn a_key_goes_on_without_waiting_for_the_next_attempt(kind: Kind) {
     let requests = world.receiver.wait_for(3, PATIENCE).await;
     assert_eq!(requests.iter().map(|request| request.json()["n"].clone()).collect::<Vec<_>>(), [1, 7, 4]);
     world.db.wait_outbox(&ids[2], "dead").await;
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn try_now_asks_on_a_terminal_before_a_scheduled_message_leaves_early() {
+    queuebox_testkit::needs_linux();
+    let world = pulling(Kind::Sqlite).await;
+    let (db, manifests) = (&world.db, world.write_manifests(1, 2));
+    let scheduled = async || db.insert(OutboxRow::new("order", 1).set("scheduled_at", &db.in_seconds(3600))).await;
+    for (id, answer, option, is_asked, is_due) in [
+        (scheduled().await, "n", "", true, false),
+        (scheduled().await, "y", "", true, true),
+        (scheduled().await, "n", "--yes", false, true),
+        (retrying(&world, 1).await, "n", "", false, true),
+    ] {
+        let program = queuebox_testkit::queuebox_binary();
+        let command = format!("{} dead-letters try-now {id} {option} -f {}", program.display(), manifests.display());
+        let terminal = format!("echo {answer} | script -qefc '{command}' /dev/null");
+        let (_, seen, _) = Process::program("sh").args(["-c", &terminal]).run(PATIENCE).await;
+        assert_eq!(seen.contains("would leave early"), is_asked, "{seen}");
+        let due =
+            format!("SELECT count(*) AS n FROM outbox WHERE id = '{id}' AND scheduled_at < {}", db.in_seconds(60));
+        assert_eq!(db.row(&due).await["n"], i32::from(is_due), "{seen}");
+    }
     world.finish().await;
 }
 

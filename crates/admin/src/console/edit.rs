@@ -9,11 +9,7 @@ use axum::{
     response::{Html, IntoResponse, Redirect, Response},
 };
 use maud::html;
-use queuebox_core::{
-    Uuid,
-    message::{Format, State as MessageState},
-    ports::{Scope, history::HistoryRow},
-};
+use queuebox_core::{Uuid, message::Format, ports::Scope};
 use serde::Deserialize;
 
 use super::{
@@ -41,12 +37,6 @@ pub(super) struct Fields {
     pub(super) confirm: String,
     payload: String,
     headers: String,
-}
-
-/// It waits for a time that its application chose, and not for a retry.
-pub(super) fn is_scheduled(row: &HistoryRow) -> bool {
-    let is_untried = row.state == MessageState::Pending && row.attempt == 0 && row.crashes == 0;
-    is_untried && row.source.is_none() && row.scheduled_at_us > jiff::Timestamp::now().as_microsecond() + 1_000_000
 }
 
 pub(super) async fn find(console: &Console, (table, id): &(String, String)) -> Result<(Scope, Entry), Problem> {

@@ -89,7 +89,7 @@ pub(super) async fn show(
         @if visitor.may_change() {
             (super::repair::of_message(&visitor, table, row))
             (super::retrying::actions(&visitor, table, &entry))
-            @if entry.children.iter().map(|child| &child.0).chain([row]).any(super::edit::is_scheduled) {
+            @if entry.children.iter().map(|child| &child.0).chain([row]).any(crate::replay::is_scheduled) {
                 div.actions { a.button href={ (message_path(table, id)) "/cancel" } { "Cancel…" } }
             }
         }

@@ -191,7 +191,7 @@ pub(super) fn state_badge(row: &HistoryRow) -> Markup {
     match row.ending() {
         None if crate::replay::is_retrying(row) => badge(Tone::Warning, "Retrying"),
         None if row.state == State::Processing => badge(Tone::Busy, "In progress"),
-        None if super::edit::is_scheduled(row) => badge(Tone::Busy, "Scheduled"),
+        None if crate::replay::is_scheduled(row) => badge(Tone::Busy, "Scheduled"),
         None => badge(Tone::Busy, "Waiting"),
         Some(Ending::Erased) => badge(Tone::Quiet, "Erased"),
         Some(Ending::Copied) => badge(Tone::Quiet, "Routed"),

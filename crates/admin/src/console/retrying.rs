@@ -11,13 +11,13 @@ use queuebox_core::ports::Scope;
 use super::{
     access::Visitor,
     confirmation,
-    edit::{Fields, Message, Shared, find, is_scheduled},
+    edit::{Fields, Message, Shared, find},
     format::short,
     guard::check_form,
     page::{Page, Problem, Section, message_path, name},
     repair::list,
 };
-use crate::replay::{self, Caller, Decision, Entry, Identity, Listed, is_retrying, is_unfinished};
+use crate::replay::{self, Caller, Decision, Entry, Identity, Listed, is_retrying, is_scheduled, is_unfinished};
 
 /// The buttons on the page of a message.
 pub(super) fn actions(visitor: &Visitor, table: Scope, entry: &Entry) -> Markup {

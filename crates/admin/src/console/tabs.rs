@@ -8,8 +8,8 @@ use queuebox_core::{
     },
 };
 
-use super::{Console, edit::is_scheduled, filters::Filters, format::number, lookup, page::Problem};
-use crate::replay::is_retrying;
+use super::{Console, filters::Filters, format::number, lookup, page::Problem};
+use crate::replay::{is_retrying, is_scheduled};
 
 /// Of each table, this many of the newest waiting and finished rows are counted. For dead letters and with filters, the
 /// counts cover as many rows as the list.

@@ -41,7 +41,7 @@ pub use self::{
     keys::StillHeld,
     preview::{Listed, Preview, Summary},
     request::{Filter, Request, Verb},
-    retrying::{Decided, Decision, decide, try_destination_now, try_endpoint_now},
+    retrying::{Decided, Decision, decide, scheduled_time, try_destination_now, try_endpoint_now},
     walk::{Caller, DryRun, Outcome, Progress, cancel_matching, discard, replay},
     webhooks::WebhookCounts,
 };
@@ -51,7 +51,7 @@ pub(crate) use self::{
     matching::{Matcher, NO_DESTINATION},
     preview::Identity,
     request::unknown_field,
-    retrying::{give_up_shown, is_retrying, is_unfinished, waiting_copies},
+    retrying::{give_up_shown, is_retrying, is_scheduled, is_unfinished, waiting_copies},
     routing::{destinations, holding, is_conditional, is_stopped},
     walk::ENDED_TRANSACTION,
     webhooks::is_refused_webhook,

@@ -63,6 +63,26 @@ pub async fn decide(
     change(history, table, id, waiting_copies(history, table, id).await?, decision, caller).await
 }
 
+/// It waits for a time that its application chose, and not for a retry.
+pub(crate) fn is_scheduled(row: &HistoryRow) -> bool {
+    let is_untried = row.state == queuebox_core::message::State::Pending && row.attempt == 0 && row.crashes == 0;
+    is_untried && row.source.is_none() && row.scheduled_at_us > jiff::Timestamp::now().as_microsecond() + 1_000_000
+}
+
+/// The time for which a message is scheduled, if [`Decision::TryNow`] would send it before that.
+///
+/// # Errors
+/// As [`decide`].
+pub async fn scheduled_time(
+    history: &dyn MessageHistory,
+    table: Scope,
+    id: Uuid,
+) -> Result<Option<jiff::Timestamp>, RequestError> {
+    let rows = waiting_copies(history, table, id).await?;
+    let scheduled = rows.iter().find(|row| is_scheduled(row));
+    Ok(scheduled.and_then(|row| jiff::Timestamp::from_microsecond(row.scheduled_at_us).ok()))
+}
+
 /// The rows that a decision about this message changes.
 pub(crate) async fn waiting_copies(
     history: &dyn MessageHistory,

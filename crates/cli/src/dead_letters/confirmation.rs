@@ -38,8 +38,7 @@ impl Confirmation {
         done: &str,
         act: impl AsyncFn(&Request) -> anyhow::Result<Outcome>,
     ) -> anyhow::Result<Outcome> {
-        let has_user = output == Output::Text && io::stdin().is_terminal() && io::stdout().is_terminal();
-        if has_user && !self.dry_run && !self.yes && self.confirm.is_none() {
+        if has_user(output) && !self.dry_run && !self.yes && self.confirm.is_none() {
             let mut dry_run = request.clone();
             dry_run.dry_run = true;
             // This preview stays in memory, so it can name each message.
@@ -55,7 +54,11 @@ impl Confirmation {
     }
 }
 
-fn ask() -> anyhow::Result<()> {
+pub(super) fn has_user(output: Output) -> bool {
+    output == Output::Text && io::stdin().is_terminal() && io::stdout().is_terminal()
+}
+
+pub(super) fn ask() -> anyhow::Result<()> {
     out!("Go on? [y/N] ");
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).context("cannot read the answer")?;

@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args};
 use queuebox_admin::replay::{self, Correction, Decided, Decision, RequestError};
 use queuebox_core::Uuid;
 
-use super::{TableName, checked_store, count, open, other_table, webhook_replay};
+use super::{TableName, checked_store, confirmation, count, open, other_table, webhook_replay};
 use crate::{
     caller::caller,
     manifests::{self, Given, WrongUsage},
@@ -81,6 +81,10 @@ pub struct TryNow {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["id", "table", "endpoint"])]
     destination: Option<String>,
 
+    /// Send a scheduled message before its time, without asking first. The command asks only on a terminal.
+    #[arg(long)]
+    yes: bool,
+
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
     output: Output,
@@ -106,6 +110,12 @@ pub struct Retrying {
 
 pub(super) async fn try_now(options: &TryNow) -> anyhow::Result<()> {
     let (relay, store) = open(&options.given).await?;
+    if let Some(id) = options.id.filter(|_| !options.yes && confirmation::has_user(options.output))
+        && let Ok(Some(time)) = replay::scheduled_time(store.as_ref(), options.table.scope(), id).await
+    {
+        outln!("This message is scheduled for {time:.0}, and would leave early.");
+        confirmation::ask()?;
+    }
     let done = match (&options.endpoint, &options.destination) {
         (_, Some(name)) => replay::try_destination_now(store.as_ref(), &relay, name, &caller()).await?,
         (Some(endpoint), _) => replay::try_endpoint_now(store.as_ref(), &relay, endpoint, &caller()).await?,
