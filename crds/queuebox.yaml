@@ -401,8 +401,6 @@ spec:
                             enum:
                             - TimestampDotBody
                             - Body
-                            - BODY
-                            - TIMESTAMP_DOT_BODY
                             type: string
                           signaturePrefix:
                             description: Text before the signature. It may be empty. Default sha256=.
@@ -968,7 +966,6 @@ spec:
                     enum:
                     - Auto
                     - Manual
-                    - "Off"
                     type: string
                   movedFrom:
                     description: |-
@@ -2431,37 +2428,6 @@ spec:
                     type: string
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                  relay:
-                    properties:
-                      batchSize:
-                        minimum: 1
-                        type: integer
-                        maximum: 10000
-                      enabled:
-                        type: boolean
-                      maxAttempts:
-                        type: integer
-                        format: int32
-                        maximum: 1000000
-                        minimum: 1
-                      pendingGaugeInterval:
-                        pattern: >-
-                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                        maxLength: 32
-                        type: string
-                      pollInterval:
-                        pattern: >-
-                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                        maxLength: 32
-                        type: string
-                      claimTimeout:
-                        description: "Deprecated: has no effect; remove it: forwarding uses outbox.claimTimeout."
-                        type: string
-                        pattern: >-
-                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                        maxLength: 64
-                    type: object
-                    description: "Deprecated: use forwarding."
               networkPolicy:
                 description: The NetworkPolicy of the worker pods.
                 type: object
@@ -4131,175 +4097,6 @@ spec:
                     - Auto
                     - Polling
                     type: string
-              capture:
-                properties:
-                  connection:
-                    properties:
-                      database:
-                        type: string
-                        maxLength: 255
-                        minLength: 1
-                      host:
-                        type: string
-                        maxLength: 255
-                        minLength: 1
-                      passwordFrom:
-                        type: object
-                        x-kubernetes-validations:
-                        - message: set exactly one of secretKeyRef, env, file
-                          rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                        properties:
-                          env:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                          file:
-                            maxLength: 2048
-                            minLength: 1
-                            type: string
-                          secretKeyRef:
-                            required:
-                            - key
-                            - name
-                            type: object
-                            properties:
-                              key:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              name:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                      port:
-                        minimum: 1
-                        type: integer
-                        maximum: 65535
-                      tls:
-                        type: object
-                        x-kubernetes-validations:
-                        - message: certFrom and keyFrom must be set together
-                          rule: has(self.certFrom) == has(self.keyFrom)
-                        properties:
-                          caFrom:
-                            type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, configMapKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                            properties:
-                              configMapKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                              env:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              file:
-                                maxLength: 2048
-                                minLength: 1
-                                type: string
-                              secretKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                          certFrom:
-                            type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                            properties:
-                              env:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              file:
-                                maxLength: 2048
-                                minLength: 1
-                                type: string
-                              secretKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                          keyFrom:
-                            type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                            properties:
-                              env:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              file:
-                                maxLength: 2048
-                                minLength: 1
-                                type: string
-                              secretKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                          mode:
-                            type: string
-                            enum:
-                            - Disable
-                            - Prefer
-                            - Require
-                            - VerifyCA
-                            - VerifyFull
-                            - VerifyCAOnly
-                      username:
-                        type: string
-                        maxLength: 255
-                        minLength: 1
-                    type: object
-                  mode:
-                    type: string
-                    enum:
-                    - Auto
-                    - Polling
-                type: object
-                description: "Deprecated: use wakeUp."
             type: object
             x-kubernetes-validations:
             - message: the kind of the database is immutable; create a new object instead
@@ -4387,7 +4184,8 @@ spec:
                 maxLength: 2048
               dead:
                 description: Dead letters.
-                x-kubernetes-int-or-string: true
+                format: int64
+                type: integer
               observedGeneration:
                 description: Generation of the manifest that this status describes. -1 = not processed yet.
                 format: int64
@@ -4404,7 +4202,8 @@ spec:
                 description: >-
                   Messages that wait for delivery. Absent if no worker has reported a number for
                   five minutes.
-                x-kubernetes-int-or-string: true
+                format: int64
+                type: integer
               readyReplicas:
                 description: Worker pods that are ready.
                 format: int32
@@ -4605,7 +4404,6 @@ spec:
                     enum:
                     - Auto
                     - Disabled
-                    - "Off"
                     type: string
                   openFor:
                     description: >-
@@ -5220,8 +5018,6 @@ spec:
                             enum:
                             - TimestampDotBody
                             - Body
-                            - BODY
-                            - TIMESTAMP_DOT_BODY
                             type: string
                           signaturePrefix:
                             description: Text before the signature. It may be empty. Default sha256=.
@@ -5996,56 +5792,6 @@ spec:
                     - topic
                     - key
                     type: string
-                  securityProtocol:
-                    description: "Deprecated: use tls and sasl."
-                    type: string
-                    enum:
-                    - PLAINTEXT
-                    - SSL
-                    - SASL_PLAINTEXT
-                    - SASL_SSL
-                  saslMechanism:
-                    type: string
-                    enum:
-                    - PLAIN
-                    - SCRAM-SHA-256
-                    - SCRAM-SHA-512
-                    - OAUTHBEARER
-                    description: "Deprecated: use sasl.mechanism."
-                  saslUsername:
-                    maxLength: 2048
-                    minLength: 1
-                    type: string
-                    description: "Deprecated: use sasl.username."
-                  saslPasswordFrom:
-                    type: object
-                    x-kubernetes-validations:
-                    - message: set exactly one of secretKeyRef, env, file
-                      rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                    properties:
-                      env:
-                        type: string
-                        maxLength: 253
-                        minLength: 1
-                      file:
-                        maxLength: 2048
-                        minLength: 1
-                        type: string
-                      secretKeyRef:
-                        required:
-                        - key
-                        - name
-                        type: object
-                        properties:
-                          key:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                          name:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                    description: "Deprecated: use sasl.passwordFrom."
                 required:
                 - bootstrapServers
                 type: object
@@ -7588,8 +7334,6 @@ spec:
                             enum:
                             - TimestampDotBody
                             - Body
-                            - BODY
-                            - TIMESTAMP_DOT_BODY
                             type: string
                           signaturePrefix:
                             description: Text before the signature. It may be empty. Default sha256=.
@@ -8709,8 +8453,6 @@ spec:
                     enum:
                     - Digest
                     - Position
-                    - digest
-                    - position
                     type: string
                   maxPollRecords:
                     description: Largest number of records that are read but not stored yet. Default 100.
@@ -9057,56 +8799,6 @@ spec:
                     maxItems: 64
                     minItems: 1
                     type: array
-                  securityProtocol:
-                    description: "Deprecated: use tls and sasl."
-                    type: string
-                    enum:
-                    - PLAINTEXT
-                    - SSL
-                    - SASL_PLAINTEXT
-                    - SASL_SSL
-                  saslMechanism:
-                    type: string
-                    enum:
-                    - PLAIN
-                    - SCRAM-SHA-256
-                    - SCRAM-SHA-512
-                    - OAUTHBEARER
-                    description: "Deprecated: use sasl.mechanism."
-                  saslUsername:
-                    maxLength: 2048
-                    minLength: 1
-                    type: string
-                    description: "Deprecated: use sasl.username."
-                  saslPasswordFrom:
-                    type: object
-                    x-kubernetes-validations:
-                    - message: set exactly one of secretKeyRef, env, file
-                      rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                    properties:
-                      env:
-                        type: string
-                        maxLength: 253
-                        minLength: 1
-                      file:
-                        maxLength: 2048
-                        minLength: 1
-                        type: string
-                      secretKeyRef:
-                        required:
-                        - key
-                        - name
-                        type: object
-                        properties:
-                          key:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                          name:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                    description: "Deprecated: use sasl.passwordFrom."
                 required:
                 - bootstrapServers
                 - groupId
@@ -9216,8 +8908,6 @@ spec:
                     enum:
                     - Digest
                     - Position
-                    - digest
-                    - position
                     type: string
                   nkeyFrom:
                     description: Seed of a user's NKey, instead of another login.
@@ -9583,8 +9273,6 @@ spec:
                     enum:
                     - Digest
                     - Position
-                    - digest
-                    - position
                     type: string
                   passwordFrom:
                     description: Password.

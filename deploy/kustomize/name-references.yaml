@@ -7,7 +7,6 @@ nameReference:
       - {group: queuebox.io, kind: Relay, path: spec/database/sqlserver/tls/caFrom/configMapKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/pod/env/valueFrom/configMapKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/wakeUp/connection/tls/caFrom/configMapKeyRef/name}
-      - {group: queuebox.io, kind: Relay, path: spec/capture/connection/tls/caFrom/configMapKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/tls/caFrom/configMapKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/kafka/tls/caFrom/configMapKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/nats/tls/caFrom/configMapKeyRef/name}
@@ -81,10 +80,6 @@ nameReference:
       - {group: queuebox.io, kind: Relay, path: spec/wakeUp/connection/tls/caFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/wakeUp/connection/tls/certFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Relay, path: spec/wakeUp/connection/tls/keyFrom/secretKeyRef/name}
-      - {group: queuebox.io, kind: Relay, path: spec/capture/connection/passwordFrom/secretKeyRef/name}
-      - {group: queuebox.io, kind: Relay, path: spec/capture/connection/tls/caFrom/secretKeyRef/name}
-      - {group: queuebox.io, kind: Relay, path: spec/capture/connection/tls/certFrom/secretKeyRef/name}
-      - {group: queuebox.io, kind: Relay, path: spec/capture/connection/tls/keyFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/auth/basic/passwordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/auth/bearer/tokenFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/http/auth/header/valueFrom/secretKeyRef/name}
@@ -107,7 +102,6 @@ nameReference:
       - {group: queuebox.io, kind: Destination, path: spec/kafka/tls/caFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/kafka/tls/certFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/kafka/tls/keyFrom/secretKeyRef/name}
-      - {group: queuebox.io, kind: Destination, path: spec/kafka/saslPasswordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/nats/credentialsFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/nats/nkeyFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Destination, path: spec/nats/passwordFrom/secretKeyRef/name}
@@ -160,7 +154,6 @@ nameReference:
       - {group: queuebox.io, kind: Source, path: spec/kafka/tls/caFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/kafka/tls/certFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/kafka/tls/keyFrom/secretKeyRef/name}
-      - {group: queuebox.io, kind: Source, path: spec/kafka/saslPasswordFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/nats/credentialsFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/nats/nkeyFrom/secretKeyRef/name}
       - {group: queuebox.io, kind: Source, path: spec/nats/passwordFrom/secretKeyRef/name}

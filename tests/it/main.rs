@@ -21,8 +21,6 @@ mod cluster;
 #[cfg(feature = "all")]
 mod docs;
 #[cfg(feature = "all")]
-mod earlier_commands;
-#[cfg(feature = "all")]
 mod examples;
 #[cfg(feature = "all")]
 mod first_message;

@@ -13,7 +13,6 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     connectors::{DestinationConnector, SourceConnector},
-    deprecated,
     spec::{Destination, Relay, Source},
 };
 
@@ -188,7 +187,6 @@ pub fn crd(kind: Kind) -> Value {
         "kustomize.toolkit.fluxcd.io/prune": "disabled",
     });
     if let Some(spec) = crd.pointer_mut(SPEC) {
-        deprecated::extend_schema(kind, spec);
         // The type that Kubernetes gives quantities in a CRD refuses `cpu: 0.5`, which a pod accepts.
         replace_quantities(spec, &json!({"x-kubernetes-preserve-unknown-fields": true}));
     }
@@ -250,7 +248,7 @@ pub fn crds() -> Vec<(String, String)> {
         .collect()
 }
 
-/// The schema of a spec with its descriptions, and without deprecated fields and values.
+/// The schema of a spec with its descriptions.
 pub fn derived_schema(kind: Kind) -> Value {
     derived_crd(kind).pointer_mut(SPEC).map(Value::take).unwrap_or_default()
 }
@@ -333,7 +331,7 @@ fn whole(number: f64) -> Value {
     format!("{number:.0}").parse::<i64>().map_or(json!(number), |number| json!(number))
 }
 
-pub(crate) fn without_descriptions(schema: &mut Value) {
+fn without_descriptions(schema: &mut Value) {
     let Some(object) = schema.as_object_mut() else { return };
     object.remove("description");
     if let Some(properties) = object.get_mut("properties").and_then(Value::as_object_mut) {

@@ -15,7 +15,6 @@ pub mod checked;
 pub mod condition;
 pub mod connectors;
 pub mod crd;
-mod deprecated;
 pub mod json_schema;
 pub mod load;
 pub mod names;

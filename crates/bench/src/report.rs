@@ -138,15 +138,7 @@ impl Report {
     /// # Errors
     /// Never for what a run gives.
     pub fn json(&self) -> serde_json::Result<String> {
-        let mut report = serde_json::to_value(self)?;
-        // `rungs` and `rung` are the deprecated names of `suites` and `suite`.
-        let mut rungs = report["suites"].clone();
-        for rung in rungs.as_array_mut().into_iter().flatten().filter_map(serde_json::Value::as_object_mut) {
-            let name = rung.shift_remove("suite").unwrap_or_default();
-            rung.shift_insert(0, "rung".to_owned(), name);
-        }
-        report["rungs"] = rungs;
-        serde_json::to_string_pretty(&report)
+        serde_json::to_string_pretty(self)
     }
 
     /// For users.
@@ -217,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_has_the_documented_fields_and_their_deprecated_names() {
+    fn json_has_the_documented_fields() {
         let report =
             Report { suites: vec![Measured::new("null", 10, Duration::from_secs(2))], notes: vec!["x".into()] };
         let json: serde_json::Value = serde_json::from_str(&report.json().unwrap()).unwrap();
@@ -233,8 +225,7 @@ mod tests {
         ];
         assert_eq!(names, documented);
         assert_eq!(json["suites"][0]["messages_per_second"], 5.0);
-        assert_eq!(json["rungs"].to_string(), json["suites"].to_string().replace("\"suite\"", "\"rung\""));
-        assert_eq!(json.as_object().unwrap().len(), 2);
+        assert_eq!(json.as_object().unwrap().len(), 1);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::manifests::Given;
 
 /// The commands that act on the Relay of their manifests.
-pub const COMMANDS: [&str; 16] = [
+pub const COMMANDS: [&str; 15] = [
     "cancel",
     "dead-letters",
     "doctor",
@@ -20,7 +20,6 @@ pub const COMMANDS: [&str; 16] = [
     "explain",
     "migrate",
     "pause",
-    "replay",
     "resume",
     "run",
     "send",

@@ -36,11 +36,11 @@ use crate::receiver::{self, Request};
 #[derive(Debug, Args)]
 pub struct Options {
     /// Keep running until Ctrl-C, with steady orders, a customer that fails, and dead letters to replay.
-    #[arg(long, alias = "stay")]
+    #[arg(long)]
     keep_running: bool,
 
     /// Directory for database, manifests and log. They are kept. Default: a temporary directory.
-    #[arg(long, alias = "folder", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 }
 

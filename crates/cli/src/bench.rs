@@ -13,7 +13,7 @@ pub struct Options {
     /// unique-keys, no-key, steady, idle, pull, pull-hot, sqs, failing-tenant, rate-limited, two-threads, import, outage,
     /// groups, report, paused, discard, conditions, bare-updates, batch, batch-far, batch-far-one-key, endpoints,
     /// endpoints-failing, endpoints-table, kafka-keys, rates, rollout. Default: those up to latency.
-    #[arg(long, alias = "rungs", value_delimiter = ',', value_name = "NAME,…")]
+    #[arg(long, value_delimiter = ',', value_name = "NAME,…")]
     suite: Vec<Suite>,
 
     /// Output format.
@@ -99,7 +99,7 @@ pub struct Options {
     /// done. If it creates the file BENCH_PREPARED_FILE, the measurement starts then. In `rates`, BENCH_ROWS is 0, and
     /// the command runs once for each of --workers, with BENCH_WORKER from 0. Each must create that file before the next
     /// one starts, and the messages are inserted after the last. Can be repeated.
-    #[arg(long, alias = "peer", value_name = "NAME=COMMAND")]
+    #[arg(long, value_name = "NAME=COMMAND")]
     compare: Vec<OtherRelay>,
 
     /// Measure Debezium Server too in `kafka-keys`. Name the directory that has its run.sh.

@@ -50,7 +50,6 @@ pub enum DeadLetters {
     /// Delete one message that is scheduled for later. `queuebox cancel` would keep it as a dead letter.
     Cancel(edit::Cancel),
     /// Deliver messages again. With --state, also messages that were delivered.
-    #[command(alias = "requeue")]
     Replay(Replay),
     /// Delete dead letters. QueueBox then no longer recognizes repeats of a received message.
     Discard(Change),

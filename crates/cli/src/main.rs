@@ -78,11 +78,8 @@ enum Command {
     /// Insert a test message into the outbox, or send a signed test webhook to a Source.
     Send(send::Options),
     /// List, show, replay or discard messages that could not be delivered.
-    #[command(subcommand, visible_alias = "dlq", alias = "dead")]
+    #[command(subcommand, visible_alias = "dlq")]
     DeadLetters(dead_letters::DeadLetters),
-    /// Deprecated: use `queuebox dead-letters replay`.
-    #[command(hide = true)]
-    Replay(dead_letters::Replay),
     /// Pause a destination of running workers. Its messages wait and use no attempts.
     Pause(pause::Options),
     /// Resume a paused destination.
@@ -146,7 +143,6 @@ async fn run() -> anyhow::Result<()> {
         Command::Takeover(options) => takeover::run(&options).await,
         Command::Trigger(options) => trigger::run(&options).await,
         Command::DeadLetters(command) => dead_letters::run(&command).await,
-        Command::Replay(replay) => dead_letters::run(&dead_letters::DeadLetters::Replay(replay)).await,
         Command::Send(options) => send::run(&options).await,
         Command::Pause(options) => pause::run(&options, true).await,
         Command::Resume(options) => pause::run(&options, false).await,
@@ -204,23 +200,6 @@ fn start_log(arguments: &Arguments) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn help_shows_no_deprecated_name() {
-        let mut program = program();
-        let help = program.render_long_help().to_string();
-        assert!(!help.contains("  replay") && !help.contains("dead]"), "{help}");
-        for (command, old) in [
-            ("dead-letters", "requeue"),
-            ("demo", "--stay"),
-            ("demo", "--folder"),
-            #[cfg(feature = "brokers")]
-            ("bench", "--rungs"),
-        ] {
-            let help = program.find_subcommand_mut(command).unwrap().render_long_help().to_string();
-            assert!(!help.contains(old), "{help}");
-        }
-    }
 
     #[test]
     fn advice_knows_every_command_that_acts_on_a_relay() {

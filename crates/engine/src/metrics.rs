@@ -102,13 +102,6 @@ metrics! {
     POOL_WAITING = "queuebox_db_pool_waiting" "gauge" [] "Operations that wait for a database connection";
 }
 
-/// The deprecated name of `queuebox_outbox_scan_age_seconds`. It is exported, but not documented.
-pub const WALK_AGE: MetricInfo = MetricInfo {
-    name: "queuebox_outbox_walk_age_seconds",
-    help: "Deprecated: use queuebox_outbox_scan_age_seconds",
-    ..SCAN_AGE
-};
-
 /// Bounds of duration histograms: 1 ms to 60 s.
 const DURATIONS: [f64; 14] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15.0, 60.0];
 /// Bounds of the delivery latency: 5 ms to 1 h (contract 12.2).
@@ -131,7 +124,6 @@ pub struct Metrics {
     pub oldest_pending: Gauge,
     pub oldest_due: Gauge,
     pub scan_age: Gauge,
-    pub walk_age: Gauge,
     pub claims_lost: IntCounterVec,
     pub crashes: IntCounterVec,
     pub process_errors: IntCounter,
@@ -247,7 +239,6 @@ impl Metrics {
             oldest_pending: to.gauge(OLDEST_PENDING)?,
             oldest_due: to.gauge(OLDEST_DUE)?,
             scan_age: to.gauge(SCAN_AGE)?,
-            walk_age: to.gauge(WALK_AGE)?,
             claims_lost: to.counters(CLAIMS_LOST)?,
             crashes: to.counters(CRASHES)?,
             process_errors: to.counter(PROCESS_ERRORS)?,

@@ -120,18 +120,14 @@ async fn the_kubectl_plugin() {
     says(&["dead-letters", "shop"], |it| it.contains("no_route")).await;
     let tried = plugin(&["dead-letters", "shop", "replay", "--code", "no_route", "--dry-run"]).await.unwrap();
     assert!(tried.starts_with("1 message "), "{tried}");
-    // The names of earlier versions.
-    let listed = plugin(&["dead", "shop", "list", "--output", "json"]).await.unwrap();
+    let listed = plugin(&["dead-letters", "shop", "list", "--output", "json"]).await.unwrap();
     let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
     let id = listed["items"][0]["id"].as_str().unwrap();
     for (arguments, text) in [
-        (&["dead", "shop"][..], "no_route"),
-        (&["dead", "shop", "show", id], "a local file"),
+        (&["dead-letters", "shop", "show", id][..], "a local file"),
         (&["doctor", "shop"], "destination receiver: connected"),
         (&["upgrade", "status"], image.as_str()),
-        (&["dead", "shop", "requeue", "--code", "no_route", "--dry-run"], "1 message "),
-        (&["dead", "shop", "discard", "--code", "no_route", "--dry-run"], "1 message "),
-        (&["replay", "shop", "--state", "dead", "--topic", "nobody.*", "--dry-run"], "1 message "),
+        (&["dead-letters", "shop", "discard", "--code", "no_route", "--dry-run"], "1 message "),
     ] {
         let said = plugin(arguments).await.unwrap();
         assert!(said.contains(text), "{arguments:?}: {said}");

@@ -176,8 +176,7 @@ async fn metrics_of_the_whole_flow(kind: Kind) {
         exposed = look => exposed,
         () = tokio::time::sleep(PATIENCE - std::time::Duration::from_secs(5)) => panic!("missing: {:?}", missing.lock().unwrap()),
     };
-    let deprecated = ["queuebox_outbox_walk_age_seconds"];
-    assert_eq!(exposed.difference(&documented).collect::<Vec<_>>(), deprecated, "exposed, not documented");
+    assert_eq!(exposed.difference(&documented).collect::<Vec<_>>(), [""; 0], "exposed, not documented");
 
     let receiver = [("destination", "receiver")];
     for (name, labels, value) in [

@@ -156,7 +156,6 @@ spec:
                     enum:
                     - Auto
                     - Disabled
-                    - "Off"
                     type: string
                   openFor:
                     description: >-
@@ -771,8 +770,6 @@ spec:
                             enum:
                             - TimestampDotBody
                             - Body
-                            - BODY
-                            - TIMESTAMP_DOT_BODY
                             type: string
                           signaturePrefix:
                             description: Text before the signature. It may be empty. Default sha256=.
@@ -1547,56 +1544,6 @@ spec:
                     - topic
                     - key
                     type: string
-                  securityProtocol:
-                    description: "Deprecated: use tls and sasl."
-                    type: string
-                    enum:
-                    - PLAINTEXT
-                    - SSL
-                    - SASL_PLAINTEXT
-                    - SASL_SSL
-                  saslMechanism:
-                    type: string
-                    enum:
-                    - PLAIN
-                    - SCRAM-SHA-256
-                    - SCRAM-SHA-512
-                    - OAUTHBEARER
-                    description: "Deprecated: use sasl.mechanism."
-                  saslUsername:
-                    maxLength: 2048
-                    minLength: 1
-                    type: string
-                    description: "Deprecated: use sasl.username."
-                  saslPasswordFrom:
-                    type: object
-                    x-kubernetes-validations:
-                    - message: set exactly one of secretKeyRef, env, file
-                      rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                    properties:
-                      env:
-                        type: string
-                        maxLength: 253
-                        minLength: 1
-                      file:
-                        maxLength: 2048
-                        minLength: 1
-                        type: string
-                      secretKeyRef:
-                        required:
-                        - key
-                        - name
-                        type: object
-                        properties:
-                          key:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                          name:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                    description: "Deprecated: use sasl.passwordFrom."
                 required:
                 - bootstrapServers
                 type: object

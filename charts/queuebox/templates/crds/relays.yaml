@@ -405,8 +405,6 @@ spec:
                             enum:
                             - TimestampDotBody
                             - Body
-                            - BODY
-                            - TIMESTAMP_DOT_BODY
                             type: string
                           signaturePrefix:
                             description: Text before the signature. It may be empty. Default sha256=.
@@ -972,7 +970,6 @@ spec:
                     enum:
                     - Auto
                     - Manual
-                    - "Off"
                     type: string
                   movedFrom:
                     description: |-
@@ -2435,37 +2432,6 @@ spec:
                     type: string
                     pattern: >-
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                  relay:
-                    properties:
-                      batchSize:
-                        minimum: 1
-                        type: integer
-                        maximum: 10000
-                      enabled:
-                        type: boolean
-                      maxAttempts:
-                        type: integer
-                        format: int32
-                        maximum: 1000000
-                        minimum: 1
-                      pendingGaugeInterval:
-                        pattern: >-
-                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                        maxLength: 32
-                        type: string
-                      pollInterval:
-                        pattern: >-
-                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                        maxLength: 32
-                        type: string
-                      claimTimeout:
-                        description: "Deprecated: has no effect; remove it: forwarding uses outbox.claimTimeout."
-                        type: string
-                        pattern: >-
-                          ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
-                        maxLength: 64
-                    type: object
-                    description: "Deprecated: use forwarding."
               networkPolicy:
                 description: The NetworkPolicy of the worker pods.
                 type: object
@@ -4135,175 +4101,6 @@ spec:
                     - Auto
                     - Polling
                     type: string
-              capture:
-                properties:
-                  connection:
-                    properties:
-                      database:
-                        type: string
-                        maxLength: 255
-                        minLength: 1
-                      host:
-                        type: string
-                        maxLength: 255
-                        minLength: 1
-                      passwordFrom:
-                        type: object
-                        x-kubernetes-validations:
-                        - message: set exactly one of secretKeyRef, env, file
-                          rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                        properties:
-                          env:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                          file:
-                            maxLength: 2048
-                            minLength: 1
-                            type: string
-                          secretKeyRef:
-                            required:
-                            - key
-                            - name
-                            type: object
-                            properties:
-                              key:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              name:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                      port:
-                        minimum: 1
-                        type: integer
-                        maximum: 65535
-                      tls:
-                        type: object
-                        x-kubernetes-validations:
-                        - message: certFrom and keyFrom must be set together
-                          rule: has(self.certFrom) == has(self.keyFrom)
-                        properties:
-                          caFrom:
-                            type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, configMapKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.configMapKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                            properties:
-                              configMapKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                              env:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              file:
-                                maxLength: 2048
-                                minLength: 1
-                                type: string
-                              secretKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                          certFrom:
-                            type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                            properties:
-                              env:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              file:
-                                maxLength: 2048
-                                minLength: 1
-                                type: string
-                              secretKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                          keyFrom:
-                            type: object
-                            x-kubernetes-validations:
-                            - message: set exactly one of secretKeyRef, env, file
-                              rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                            properties:
-                              env:
-                                type: string
-                                maxLength: 253
-                                minLength: 1
-                              file:
-                                maxLength: 2048
-                                minLength: 1
-                                type: string
-                              secretKeyRef:
-                                required:
-                                - key
-                                - name
-                                type: object
-                                properties:
-                                  key:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                                  name:
-                                    type: string
-                                    maxLength: 253
-                                    minLength: 1
-                          mode:
-                            type: string
-                            enum:
-                            - Disable
-                            - Prefer
-                            - Require
-                            - VerifyCA
-                            - VerifyFull
-                            - VerifyCAOnly
-                      username:
-                        type: string
-                        maxLength: 255
-                        minLength: 1
-                    type: object
-                  mode:
-                    type: string
-                    enum:
-                    - Auto
-                    - Polling
-                type: object
-                description: "Deprecated: use wakeUp."
             type: object
             x-kubernetes-validations:
             - message: the kind of the database is immutable; create a new object instead
@@ -4391,7 +4188,8 @@ spec:
                 maxLength: 2048
               dead:
                 description: Dead letters.
-                x-kubernetes-int-or-string: true
+                format: int64
+                type: integer
               observedGeneration:
                 description: Generation of the manifest that this status describes. -1 = not processed yet.
                 format: int64
@@ -4408,7 +4206,8 @@ spec:
                 description: >-
                   Messages that wait for delivery. Absent if no worker has reported a number for
                   five minutes.
-                x-kubernetes-int-or-string: true
+                format: int64
+                type: integer
               readyReplicas:
                 description: Worker pods that are ready.
                 format: int32

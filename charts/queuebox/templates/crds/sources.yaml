@@ -587,8 +587,6 @@ spec:
                             enum:
                             - TimestampDotBody
                             - Body
-                            - BODY
-                            - TIMESTAMP_DOT_BODY
                             type: string
                           signaturePrefix:
                             description: Text before the signature. It may be empty. Default sha256=.
@@ -1708,8 +1706,6 @@ spec:
                     enum:
                     - Digest
                     - Position
-                    - digest
-                    - position
                     type: string
                   maxPollRecords:
                     description: Largest number of records that are read but not stored yet. Default 100.
@@ -2056,56 +2052,6 @@ spec:
                     maxItems: 64
                     minItems: 1
                     type: array
-                  securityProtocol:
-                    description: "Deprecated: use tls and sasl."
-                    type: string
-                    enum:
-                    - PLAINTEXT
-                    - SSL
-                    - SASL_PLAINTEXT
-                    - SASL_SSL
-                  saslMechanism:
-                    type: string
-                    enum:
-                    - PLAIN
-                    - SCRAM-SHA-256
-                    - SCRAM-SHA-512
-                    - OAUTHBEARER
-                    description: "Deprecated: use sasl.mechanism."
-                  saslUsername:
-                    maxLength: 2048
-                    minLength: 1
-                    type: string
-                    description: "Deprecated: use sasl.username."
-                  saslPasswordFrom:
-                    type: object
-                    x-kubernetes-validations:
-                    - message: set exactly one of secretKeyRef, env, file
-                      rule: "[has(self.secretKeyRef), has(self.env), has(self.file)].filter(x, x).size() == 1"
-                    properties:
-                      env:
-                        type: string
-                        maxLength: 253
-                        minLength: 1
-                      file:
-                        maxLength: 2048
-                        minLength: 1
-                        type: string
-                      secretKeyRef:
-                        required:
-                        - key
-                        - name
-                        type: object
-                        properties:
-                          key:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                          name:
-                            type: string
-                            maxLength: 253
-                            minLength: 1
-                    description: "Deprecated: use sasl.passwordFrom."
                 required:
                 - bootstrapServers
                 - groupId
@@ -2215,8 +2161,6 @@ spec:
                     enum:
                     - Digest
                     - Position
-                    - digest
-                    - position
                     type: string
                   nkeyFrom:
                     description: Seed of a user's NKey, instead of another login.
@@ -2582,8 +2526,6 @@ spec:
                     enum:
                     - Digest
                     - Position
-                    - digest
-                    - position
                     type: string
                   passwordFrom:
                     description: Password.

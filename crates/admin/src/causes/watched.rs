@@ -134,7 +134,7 @@ pub(super) fn webhooks_rejected(rejections: &Rejections) -> Option<Cause> {
 pub(super) fn unrouted(name: &str, in_a_row: u64) -> Cause {
     let why = format!(
         "RabbitMQ has dropped the last {in_a_row}, and they count as sent because mandatory is false; check the exchange and \
-         its bindings, then replay that period with `queuebox replay --state sent`"
+         its bindings, then replay that period with `queuebox dead-letters replay --state sent`"
     );
     Cause::new(CauseKind::MessagesUnrouted, format!("Messages of Destination {name} reach no queue"), why)
         .about(name)

@@ -8,7 +8,6 @@ use serde_json::{Map, Value};
 use super::{Target, structure};
 use crate::{
     crd::Kind,
-    deprecated::{self, Translation},
     load::Object,
     names::nearest,
     problem::{Problem, Reason},
@@ -20,9 +19,6 @@ pub(crate) struct Checker<'o> {
     pub(super) object: &'o Object,
     pub(super) kind: Kind,
     pub(super) target: Target,
-    /// The spec of the object without deprecated names.
-    pub(super) spec: Value,
-    pub(super) translation: Translation,
     pub(super) problems: RefCell<Vec<Problem>>,
     pub(super) warnings: RefCell<Vec<Problem>>,
     pub(super) references: RefCell<Vec<(String, Reference)>>,
@@ -30,14 +26,10 @@ pub(crate) struct Checker<'o> {
 
 impl<'o> Checker<'o> {
     pub(crate) fn new(object: &'o Object, target: Target) -> Self {
-        let mut spec = object.spec.clone();
-        let translation = deprecated::translate(object.kind, &mut spec);
         Self {
             object,
             kind: object.kind,
             target,
-            spec,
-            translation,
             problems: RefCell::default(),
             warnings: RefCell::default(),
             references: RefCell::default(),
@@ -61,7 +53,7 @@ impl<'o> Checker<'o> {
             kind: self.kind.as_str().to_owned(),
             namespace: self.object.namespace.clone(),
             name: self.object.name.clone(),
-            path: self.translation.path_as_written(path),
+            path: path.to_owned(),
             message,
             hint,
             reason,
@@ -104,13 +96,7 @@ impl<'o> Checker<'o> {
 
     /// The spec as its type. Whatever does not fit is reported and left out.
     pub(crate) fn spec<T: DeserializeOwned>(&self) -> Option<T> {
-        for (path, message) in &self.translation.errors {
-            self.error(path, message);
-        }
-        for (path, message) in &self.translation.warnings {
-            self.warning(path, message);
-        }
-        let spec: Map<String, Value> = structure::conform(self, &self.spec);
+        let spec: Map<String, Value> = structure::conform(self, &self.object.spec);
         match serde_json::from_value(Value::Object(spec)) {
             Ok(spec) => Some(spec),
             Err(error) => {

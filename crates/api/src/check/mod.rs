@@ -1,7 +1,7 @@
 //! Check, then build: manifests become [`crate::checked`] values, or every problem at once (contract 13).
 //!
 //! ```text
-//!   objects ─► deprecated names ─► structure (schema, unknown fields) ─► rules of each kind ─► rules across objects ─► checked values
+//!   objects ─► structure (schema, unknown fields) ─► rules of each kind ─► rules across objects ─► checked values
 //! ```
 //!
 //! Pure: nothing is read, resolved or connected. `queuebox check`, a local start, and the operator's `Accepted` condition all
@@ -125,7 +125,7 @@ pub fn check(manifests: &Manifests, target: Target) -> Report {
         report.references.extend(checker.references.borrow().iter().map(|(path, reference)| UsedReference {
             kind: checker.kind,
             name: checker.object.name.clone(),
-            path: checker.translation.path_as_written(path),
+            path: path.clone(),
             reference: reference.clone(),
         }));
         report.problems.append(&mut checker.problems.borrow_mut());
@@ -146,7 +146,7 @@ pub fn schema_problems(kind: Kind, spec: &Value) -> Vec<String> {
         single_file: false,
     };
     let checker = Checker::new(&object, Target::Cluster);
-    structure::conform(&checker, &checker.spec);
+    structure::conform(&checker, &object.spec);
     let problems = checker.problems.into_inner().into_iter();
     problems
         .filter(|problem| problem.message != structure::UNKNOWN_FIELD)

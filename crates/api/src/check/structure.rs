@@ -325,7 +325,7 @@ fn owner(checker: &Checker<'_>, parent: &str, name: &str) -> Option<String> {
     let shared = |place: &str| place.bytes().zip(parent.bytes()).take_while(|(a, b)| a == b).count();
     // Counts the blocks on the way to a place, as far as the manifest has them.
     let blocks_in_manifest = |place: &str| {
-        let blocks = place.split('.').skip(1).scan(&checker.spec, |block, name| {
+        let blocks = place.split('.').skip(1).scan(&checker.object.spec, |block, name| {
             *block = block.get(name.trim_end_matches("[]"))?;
             Some(())
         });

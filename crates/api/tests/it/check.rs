@@ -611,3 +611,24 @@ fn a_misplaced_field_is_sent_to_a_block_that_the_manifest_has() {
         assert!(found.iter().any(|it| it.ends_with(&format!("(it belongs to {kind}.{place})"))), "{found:#?}");
     }
 }
+
+#[test]
+fn a_quantity_may_be_any_number() {
+    let resources = |limits: serde_json::Value| {
+        let relay = serde_json::json!({
+            "apiVersion": "queuebox.io/v1alpha1", "kind": "Relay", "metadata": {"name": "shop"},
+            "spec": {"pod": {"resources": {"limits": limits}}},
+        });
+        let mut manifests = queuebox_api::Manifests::default();
+        manifests.add_text("relay.json", &relay.to_string());
+        queuebox_api::check(&manifests, queuebox_api::Target::Local)
+    };
+    let mut accepted = resources(serde_json::json!({"cpu": 0.5, "memory": 4_294_967_296_u64, "example.com/gpu": 1}));
+    assert_eq!(
+        accepted.relays.remove(0).pod.resources.unwrap().0,
+        serde_json::json!({"limits": {"cpu": "0.5", "memory": "4294967296", "example.com/gpu": 1}})
+    );
+    let refused = resources(serde_json::json!({"cpu": true})).problems.remove(0);
+    assert_eq!(refused.path, "spec.pod.resources.limits.cpu");
+    assert_eq!(refused.message, "expected a quantity such as 0.5 or \"256Mi\", found true");
+}

@@ -6,7 +6,6 @@ mod aws;
 mod batches;
 mod bytes;
 mod check;
-mod deprecated;
 mod docs;
 mod fairness;
 mod google;

@@ -237,9 +237,6 @@ mod tests {
         for row in page.lines().filter(|line| line.starts_with("| `")) {
             assert!(!row.ends_with("|  |"), "no description: {row}");
         }
-        for deprecated in ["Deprecated", "`capture`", "securityProtocol", "`Off`"] {
-            assert!(!page.contains(deprecated), "{deprecated}");
-        }
         for row in [
             "| `pollInterval` | duration |",
             "| `onSent` | `Keep`, `Delete` |",

@@ -1,8 +1,8 @@
-//! The names of this program that other programs rely on, one per line, deprecated ones included. `cargo xtask surface`
-//! compares them with the lists in `tests/surface`.
+//! The names of this program that other programs rely on, one per line. `cargo xtask surface` compares them with
+//! the lists in `tests/surface`.
 
 use clap::Command;
-use queuebox_engine::metrics::{METRICS, WALK_AGE};
+use queuebox_engine::metrics::METRICS;
 
 /// Commands, their aliases, options, values of options, and environment variables.
 pub fn commands(command: &Command, parent: &str) -> Vec<String> {
@@ -32,7 +32,7 @@ pub fn metrics() -> Vec<String> {
         lines.push(format!("{name} {kind}"));
         lines.extend(labels.iter().map(|label| format!("{name} label {label}")));
     };
-    for info in METRICS.iter().chain([&WALK_AGE]) {
+    for info in METRICS.iter() {
         add(info.name, info.kind, info.labels.to_vec());
     }
     for info in queuebox_operator::describe_metrics().unwrap_or_default() {

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 
 use crate::{
     fake::FakeInbox,
+    forwarder::start_on,
     intake::{World, message, source, with, world_on},
-    relay::start_on,
 };
 
 const SENDERS: u64 = 3;

@@ -1,4 +1,5 @@
-//! Notices fields that an older CRD hides, as after `helm rollback`. New workers would run without them.
+//! Notices fields that the installed CRD lacks, because a release has removed them or after `helm rollback`. New workers
+//! would run without them.
 //!
 //! The API server leaves such a field out of what it serves, but keeps the object's generation. So the newest ConfigMap of
 //! a Relay records which fields the generations of its objects had.
@@ -62,8 +63,8 @@ pub fn find(relay: &ObjectView, written: &Observed) -> Option<Cause> {
         return None;
     }
     let message = format!(
-        "older CRDs hide {}, so the workers stay: install the newer CRDs, and apply the manifests again \
-         (or annotate {FORCE_ROLLOUT_ANNOTATION}={id})",
+        "the installed CRDs lack {}, so the workers stay: after a rollback, install the newer CRDs, and apply the manifests \
+         again; after an upgrade, replace these fields as the changelog says (then annotate {FORCE_ROLLOUT_ANNOTATION}={id})",
         hidden.join(", ")
     );
     Some(Cause::new(reason::FIELDS_HIDDEN, message))

@@ -4,11 +4,7 @@ use kube::{
     Api,
     api::{DynamicObject, Patch, PatchParams},
 };
-use queuebox_api::{
-    Kind, Manifests, Target, check,
-    checked::{DestinationConnector, SourceConnector},
-    connectors::kafka::Sasl,
-};
+use queuebox_api::Kind;
 use queuebox_operator::{apply::cache::Watched, plan};
 use serde_json::{Value, json};
 
@@ -41,55 +37,15 @@ async fn a_status_with_counts_as_strings_is_updated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deprecated_fields_reach_the_workers_and_are_a_warning() {
+async fn a_fraction_of_a_processor_reaches_the_pods() {
     let world = World::new().await;
-    let mut kafka = json!({
-        "bootstrapServers": "kafka.example:9095", "securityProtocol": "SASL_SSL", "saslMechanism": "PLAIN",
-        "saslUsername": "relay", "saslPasswordFrom": {"secretKeyRef": {"name": "kafka", "key": "password"}},
-    });
-    let mut destination = json!({"kafka": kafka});
-    destination["kafka"]["topic"] = json!("orders");
-    kafka["groupId"] = json!("shop");
-    kafka["topics"] = json!(["payments"]);
-    kafka["idempotencyKeyFallback"] = json!("position");
-    world.apply("Destination", "out", destination).await;
-    world
-        .apply("Source", "in", json!({"relayRef": {"name": "shop"}, "idempotencyKeyPath": "$.id", "kafka": kafka}))
-        .await;
-    let relay = json!({"capture": {"mode": "Polling"}, "pod": {"resources": {"requests": {"cpu": 0.5}}}});
-    world.apply("Relay", "shop", shop_relay(relay)).await;
+    world.apply("Destination", "out", json!({"http": {"url": "http://out.example/"}})).await;
+    world.apply("Relay", "shop", shop_relay(json!({"pod": {"resources": {"requests": {"cpu": 0.5}}}}))).await;
     let common = plan::worker_pod(r#"{"resources": {"limits": {"cpu": 1.5}}}"#).unwrap();
     let operator = world.operator_with(&world.kubernetes.kubeconfig(), |it| it.settings.worker_pod = common).await;
-
-    // As a worker reads them.
-    let mut manifests = Manifests::default();
-    manifests.add_text("manifests.yaml", &running(&world).await);
-    let checked = check(&manifests, Target::Cluster).into_relay(None).unwrap();
-    let (DestinationConnector::Kafka(destination), SourceConnector::Kafka(source)) =
-        (&checked.destinations[0].connector, &checked.sources[0].connector)
-    else {
-        panic!("{checked:?}");
-    };
-    for cluster in [&destination.cluster, &source.cluster] {
-        assert!(cluster.tls.is_some(), "{cluster:?}");
-        assert!(matches!(&cluster.sasl, Some(Sasl::Password { username, .. }) if username == "relay"), "{cluster:?}");
-    }
-    let deployment = world.get("deployments", "shop-relay").await.unwrap();
-    let pod = &deployment["spec"]["template"]["spec"];
-    assert!(pod["volumes"].to_string().contains("kafka/password"), "{pod}");
-    let cpu = |of: &str| -> &Value { &pod["containers"][0]["resources"][of]["cpu"] };
-    assert_eq!((cpu("requests"), cpu("limits")), (&json!("500m"), &json!("1500m")));
-
-    for (plural, name, old, new) in [
-        ("relays", "shop", "spec.capture", "wakeUp"),
-        ("destinations", "out", "spec.kafka.securityProtocol", "tls"),
-        ("sources", "in", "spec.kafka.idempotencyKeyFallback", "Position"),
-    ] {
-        let object = world.condition(plural, name, "Warning", "True", "CheckWarnings").await;
-        let message = condition(&object, "Warning").unwrap()["message"].as_str().unwrap();
-        assert!(message.contains(old) && message.contains(new), "{message}");
-        assert_eq!(condition(&object, "Accepted").unwrap()["status"], "True");
-    }
+    let deployment = world.existing("deployments", "shop-relay").await;
+    let resources = &deployment["spec"]["template"]["spec"]["containers"][0]["resources"];
+    assert_eq!((&resources["requests"]["cpu"], &resources["limits"]["cpu"]), (&json!("500m"), &json!("1500m")));
     operator.settled().await;
 }
 

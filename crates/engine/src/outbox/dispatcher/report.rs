@@ -264,7 +264,6 @@ impl Dispatcher {
             }
         }
         metrics.scan_age.set((now - scheduler.sweep_began()).as_secs_f64());
-        metrics.walk_age.set(metrics.scan_age.get());
         trail.record(*no_route, now);
         let (failing, refused) = (self.pace.failing.clone().map(|(why, _)| why), scheduler.refusal());
         self.parts.state.send_replace(DispatcherState {
