@@ -10,7 +10,6 @@ mod connectors;
 #[cfg(feature = "database-servers")]
 mod creation;
 mod destination;
-mod earlier_place;
 mod libpq_variables;
 mod secret;
 mod source;

@@ -31,7 +31,7 @@ pub struct Opened {
     pub addresses: Vec<Address>,
 }
 
-/// Opens the Relay's database. A server is reached only if its URL may lead to two places; SQLite's file is made if need be.
+/// Opens the Relay's database. It connects to no server yet; SQLite's file is made if need be.
 ///
 /// # Errors
 /// A database that cannot be configured (an unreadable URL, a file that cannot be made).

@@ -191,7 +191,7 @@ fn start_log(arguments: &Arguments) {
         Command::Run(_) | Command::Operator(_) => "info",
         Command::Doctor(_) => "error",
         Command::Erase(_) => "error,queuebox_catalog::store=warn,queuebox_admin::erase=info",
-        // A command must say if it works on other tables than the database URL names. `doctor` makes a finding of it.
+        // A command must say what is odd about the database URL. `doctor` makes a finding of it.
         _ => "error,queuebox_catalog::store=warn",
     };
     log::start(&arguments.log, usual);

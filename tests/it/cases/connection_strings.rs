@@ -17,11 +17,9 @@ async fn run(command: &str, kind: &str, string: &str) -> (bool, String) {
     (status.success(), out + &log)
 }
 
-/// Returns what it printed.
-async fn migrates(kind: &str, string: &str) -> String {
+async fn migrates(kind: &str, string: &str) {
     let (succeeded, said) = run("migrate", kind, string).await;
     assert!(succeeded, "{said}");
-    said
 }
 
 async fn is_refused(kind: &str, string: &str, cause: &str) {
@@ -30,7 +28,6 @@ async fn is_refused(kind: &str, string: &str, cause: &str) {
 }
 
 const NO_TLS: &str = "server does not support TLS";
-const EARLIER: &str = "goes on using its tables";
 
 #[tokio::test]
 async fn a_string_that_asks_for_tls_never_connects_in_plain_text_on_postgres() {
@@ -86,7 +83,7 @@ async fn a_certificate_is_verified_where_the_string_asks_for_it() {
 }
 
 #[tokio::test]
-async fn tables_are_where_the_url_says_unless_they_exist_elsewhere_on_postgres() {
+async fn tables_are_where_the_url_says_on_postgres() {
     let server = testkit::postgres().await;
     let (old, new) = (server.fresh_database_name().await, server.fresh_database_name().await);
     let schemas = async |database: &str| {
@@ -97,22 +94,16 @@ async fn tables_are_where_the_url_says_unless_they_exist_elsewhere_on_postgres()
         server.psql(database, "CREATE SCHEMA app").await;
     }
 
-    let said = migrates("postgres", &format!("{}?dbname={new}&schema=app", server.url_of(&old))).await;
+    migrates("postgres", &format!("{}?dbname={new}&schema=app", server.url_of(&old))).await;
     assert_eq!((schemas(&old).await.as_str(), schemas(&new).await.as_str()), ("", "app"));
-    assert!(!said.contains(EARLIER), "{said}");
 
     migrates("postgres", &server.url_of(&old)).await;
-    for parameters in ["schema=app", "options=-csearch_path%3Dapp", &format!("dbname={new}"), "dbname=missing"] {
-        let said = migrates("postgres", &format!("{}?{parameters}", server.url_of(&old))).await;
-        assert!(said.contains(EARLIER), "{parameters}: {said}");
-    }
-    assert_eq!((schemas(&old).await.as_str(), schemas(&new).await.as_str()), ("public", "app"));
-    let (_, said) = run("doctor", "postgres", &format!("{}?schema=app", server.url_of(&old))).await;
-    assert!(said.contains(EARLIER), "{said}");
+    migrates("postgres", &format!("{}?options=-csearch_path%3Dapp", server.url_of(&old))).await;
+    assert_eq!(schemas(&old).await, "app public");
 }
 
 #[tokio::test]
-async fn tables_are_where_the_url_says_unless_they_exist_elsewhere_on_mariadb() {
+async fn tables_are_where_the_url_says_on_mariadb() {
     let server = testkit::mariadb().await;
     let (first, second) = (server.fresh_database_name().await, server.fresh_database_name().await);
     let closed = testkit::Proxy::to(server.port()).await;
@@ -120,7 +111,5 @@ async fn tables_are_where_the_url_says_unless_they_exist_elsewhere_on_mariadb() 
 
     let url = format!("{}?database={second}&port={}", server.url_through(closed.port(), &first), server.port());
     migrates("mysql", &url).await;
-    let said = migrates("mysql", &format!("{}?database={first}", server.url_of(&second))).await;
-    assert!(said.contains(EARLIER), "{said}");
     assert_eq!(server.sql(&first, "SHOW TABLES").await.trim(), "");
 }

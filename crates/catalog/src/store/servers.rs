@@ -6,40 +6,17 @@ use queuebox_api::{SecretResolver, checked};
 use queuebox_core::{Fault, FaultCode, Secret};
 use queuebox_mysql::{MysqlConfig, MysqlStore};
 use queuebox_postgres::{PostgresConfig, PostgresStore, WakeState, WakeUp};
-use queuebox_sql::{
-    connection_string::place::Place,
-    server::{Target, Tls, TlsMode, UrlError},
-};
+use queuebox_sql::server::{Target, Tls, TlsMode, UrlError};
 use queuebox_sqlserver::{SqlServerConfig, SqlServerStore};
 
 use super::{Address, Opened, forwarded_attempts, table_names};
 use crate::{
     connectors::{access_token, aws, without_gcp},
-    earlier_place, libpq_variables,
+    libpq_variables,
     secret::{optional, secret},
 };
 
 const DATABASE: &str = "Relay.spec.database";
-
-/// Moves `$config` to its earlier place if the tables are there, and says whether it did. A macro, since each store has its own
-/// type of configuration.
-macro_rules! move_to_tables {
-    ($config:ident, $schema:expr, $warnings:expr) => {{
-        let named = Place::of(&$config.target, $schema);
-        let mut has_moved = false;
-        if let Some(earlier) = $config.earlier_place.take().filter(|earlier| *earlier != named) {
-            let mut probe = $config.clone();
-            probe.connect_timeout = probe.connect_timeout.min(earlier_place::CONNECT_TIMEOUT);
-            let here = probe.clone().has_tables();
-            let there = probe.at(&earlier).has_tables();
-            has_moved = earlier_place::is_in_use((&named, here), (&earlier, there), $warnings).await?;
-            if has_moved {
-                $config = $config.at(&earlier);
-            }
-        }
-        has_moved
-    }};
-}
 
 /// Why the database URL of a Relay would be refused, if it can be read here. Connects to nothing.
 pub fn connection_string_problem(relay: &checked::Relay, secrets: &Arc<dyn SecretResolver>) -> Option<String> {
@@ -108,12 +85,6 @@ pub(super) async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolve
                 set_token(target, direct, secrets).await?;
             }
             warnings.extend(libpq_variables::warnings(&config.target, |name| std::env::var(name).ok()));
-            if move_to_tables!(config, config.schema.as_deref(), &mut warnings)
-                && let (WakeUp::Auto(Some(target)), Some(direct)) = (&mut config.wake_up, &relay.wake_up.connection)
-                && let Some(earlier) = postgres_server(direct, secrets)?.earlier_place
-            {
-                earlier.lead(target);
-            }
             let store = Arc::new(PostgresStore::open(config)?);
             let woken = store.clone();
             let capture = Arc::new(move || match woken.wake_state() {
@@ -127,7 +98,6 @@ pub(super) async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolve
             let mut config = mysql(relay, server, secrets)?;
             let addresses = mysql_addresses(&config);
             set_token(&mut config.target, server, secrets).await?;
-            move_to_tables!(config, None, &mut warnings);
             if config.names_a_schema {
                 let database = &config.target.database;
                 warnings.push(format!("the database URL names a schema, but MySQL has only databases: using {database}. Remove the parameter"));
@@ -140,7 +110,6 @@ pub(super) async fn open(relay: &checked::Relay, secrets: &Arc<dyn SecretResolve
             let addresses = sqlserver_addresses(&config);
             config.has_access_token = server.token_source.is_some();
             set_token(&mut config.target, server, secrets).await?;
-            move_to_tables!(config, config.schema.as_deref(), &mut warnings);
             let store = Arc::new(SqlServerStore::open(config)?);
             Ok(Opened { outbox: store.clone(), store, capture: Arc::new(|| None), warnings, addresses })
         }
@@ -180,7 +149,6 @@ pub(crate) fn postgres(
     // What the manifest does not say, the URL may have said.
     if server.schema.is_some() {
         config.schema.clone_from(&server.schema);
-        config.earlier_place.iter_mut().for_each(|place| place.schema.clone_from(&server.schema));
     }
     config.pool_size = relay.database.pool_size;
     config.connect_timeout = relay.database.connect_timeout;
@@ -250,7 +218,6 @@ pub(crate) fn sqlserver(
     // What the manifest does not say, the URL may have said.
     if server.schema.is_some() {
         config.schema.clone_from(&server.schema);
-        config.earlier_place.iter_mut().for_each(|place| place.schema.clone_from(&server.schema));
     }
     config.pool_size = relay.database.pool_size;
     config.connect_timeout = relay.database.connect_timeout;

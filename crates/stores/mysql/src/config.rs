@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuebox_core::Secret;
 use queuebox_sql::{
     ForwardedAttempts, TableNames,
-    connection_string::{Scheme, place::Place, tls},
+    connection_string::{Scheme, tls},
 };
 
 pub use queuebox_sql::server::{Target, Tls, TlsMode, UrlError};
@@ -18,8 +18,6 @@ const SCHEME: Scheme =
 pub struct MysqlConfig {
     /// The database.
     pub target: Target,
-    /// Where the URL leads without the parameters that earlier releases ignored, if that is elsewhere.
-    pub earlier_place: Option<Place>,
     /// The URL has the parameter `schema`, which is copied from URLs for PostgreSQL and means nothing to MySQL's drivers.
     pub names_a_schema: bool,
     /// Most connections.
@@ -41,7 +39,6 @@ impl MysqlConfig {
     pub fn new(target: Target) -> Self {
         Self {
             target,
-            earlier_place: None,
             names_a_schema: false,
             pool_size: 5,
             connect_timeout: Duration::from_secs(30),
@@ -56,7 +53,6 @@ impl MysqlConfig {
     /// error names the part, never its value.
     pub fn from_url(url: &str) -> Result<Self, UrlError> {
         let mut string = SCHEME.read(url)?;
-        let mut earlier = Place::of(&string.target, None);
         string.read_port_and_database()?;
         let drivers =
             if string.scheme.as_deref() == Some("mariadb") { tls::Drivers::Mariadb } else { tls::Drivers::Mysql };
@@ -66,9 +62,6 @@ impl MysqlConfig {
                 "socket" | "unixsocket" | "socketpath" | "localsocket" => {
                     // Prisma puts it in parentheses.
                     parameter.value.trim_matches(['(', ')']).clone_into(&mut config.target.host);
-                    if parameter.name == "socket" {
-                        earlier.host.clone_from(&config.target.host);
-                    }
                 }
                 "schema" | "currentschema" | "searchpath" => {
                     config.names_a_schema = parameter.value != config.target.database
@@ -87,8 +80,6 @@ impl MysqlConfig {
         if config.target.database.is_empty() {
             return Err(UrlError::Missing("database"));
         }
-        let is_elsewhere = earlier != Place::of(&config.target, None) && !earlier.database.is_empty();
-        config.earlier_place = (string.scheme.is_some() && is_elsewhere).then_some(earlier);
         Ok(config)
     }
 
@@ -138,7 +129,7 @@ mod tests {
             let target = MysqlConfig::from_url(text).unwrap_or_else(|error| panic!("{text}: {error}")).target;
             let login = target.credentials().unwrap();
             assert_eq!(
-                (Place::of(&target, None).to_string(), target.tls.mode),
+                (format!("{}:{}/{}", target.host, target.port, target.database), target.tls.mode),
                 ("db:3307/shop".into(), TlsMode::Require),
                 "{text}"
             );

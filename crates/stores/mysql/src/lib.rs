@@ -24,7 +24,6 @@ mod local_times;
 mod numbers;
 mod outbox;
 mod pauses;
-mod place;
 mod plans;
 mod portable;
 mod row_reader;

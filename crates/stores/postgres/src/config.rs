@@ -9,7 +9,7 @@ use queuebox_core::Secret;
 pub use queuebox_core::settings::Pooler;
 use queuebox_sql::{
     ForwardedAttempts, TableNames,
-    connection_string::{Parameter, Scheme, place::Place, tls},
+    connection_string::{Parameter, Scheme, tls},
 };
 
 pub use queuebox_sql::server::{Target, Tls, TlsMode, UrlError};
@@ -33,8 +33,6 @@ pub struct PostgresConfig {
     pub target: Target,
     /// Schema of all tables; `None` = the search path.
     pub schema: Option<String>,
-    /// Where the URL leads without the parameters that earlier releases ignored, if that is elsewhere.
-    pub earlier_place: Option<Place>,
     /// Most connections.
     pub pool_size: u32,
     /// For opening a connection, and for waiting for a free one.
@@ -61,7 +59,6 @@ impl PostgresConfig {
         Self {
             target,
             schema: None,
-            earlier_place: None,
             pool_size: 5,
             connect_timeout: Duration::from_secs(30),
             statement_timeout: Duration::from_secs(30),
@@ -82,20 +79,12 @@ impl PostgresConfig {
             // As libpq does. The name is at hand, since it was read from the URL.
             string.target.database = string.target.username.current().map(|name| name.to_string()).unwrap_or_default();
         }
-        let mut earlier = Place::of(&string.target, None);
         string.read_port_and_database()?;
         let mut config =
             Self::new(Target { tls: tls::read(&string.parameters, tls::Drivers::Postgres)?, ..string.target });
         for parameter in string.parameters.iter().filter(|parameter| !parameter.value.is_empty()) {
             config.read_parameter(parameter)?;
-            if parameter.name == "currentSchema" {
-                earlier.schema.clone_from(&config.schema);
-            }
         }
-        // Earlier releases refused a list of hosts, so they have left no tables elsewhere.
-        let is_elsewhere =
-            config.target.other_hosts.is_empty() && earlier != Place::of(&config.target, config.schema.as_deref());
-        config.earlier_place = (string.scheme.is_some() && is_elsewhere).then_some(earlier);
         Ok(config)
     }
 
@@ -186,7 +175,7 @@ mod tests {
             "Host=a,b:5432,[::1]:3;Port=1;Username=u;Database=d",
         ] {
             let target = PostgresConfig::from_url(text).unwrap_or_else(|error| panic!("{text}: {error}")).target;
-            assert_eq!(Place::of(&target, None).to_string(), "a:1/d", "{text}");
+            assert_eq!(format!("{}:{}/{}", target.host, target.port, target.database), "a:1/d", "{text}");
             assert_eq!(target.other_hosts, [("b".to_owned(), 5432), ("::1".to_owned(), 3)], "{text}");
         }
     }
@@ -215,9 +204,9 @@ mod tests {
             "Server=db:6432; Database=shop; User Id=app; Password=\"p;w\"; SslMode=Require; SearchPath=q;",
         ] {
             let config = PostgresConfig::from_url(text).unwrap_or_else(|error| panic!("{text}: {error}"));
-            let (place, login) =
-                (Place::of(&config.target, config.schema.as_deref()), config.target.credentials().unwrap());
-            assert_eq!(place.to_string(), "db:6432/shop (schema q)", "{text}");
+            let (target, login) = (&config.target, config.target.credentials().unwrap());
+            assert_eq!((target.host.as_str(), target.port, target.database.as_str()), ("db", 6432, "shop"), "{text}");
+            assert_eq!(config.schema.as_deref(), Some("q"), "{text}");
             assert_eq!((login.username.as_deref(), login.password.as_deref()), (Some("app"), Some("p;w")), "{text}");
             assert_eq!(config.target.tls.mode, TlsMode::Require, "{text}");
         }
@@ -273,20 +262,6 @@ mod tests {
         ] {
             let error = PostgresConfig::from_url(text).unwrap_err().to_string();
             assert!(error.contains(cause) && !error.contains("canary"), "{text}: {error}");
-        }
-    }
-
-    #[test]
-    fn the_place_without_parameters_that_were_ignored_is_known() {
-        let earlier = |text: &str| PostgresConfig::from_url(text).unwrap().earlier_place.map(|place| place.to_string());
-        assert_eq!(earlier("postgres://u@h/d?schema=q").as_deref(), Some("h:5432/d"));
-        assert_eq!(earlier("postgres://u@h?dbname=d&port=1&currentSchema=q").as_deref(), Some("h:5432/u (schema q)"));
-        for text in [
-            "postgres://u@h/d?currentSchema=q&port=5432",
-            "postgres://u@h/d?search_path=$user,public",
-            "host=h user=u port=1",
-        ] {
-            assert_eq!(earlier(text), None, "{text}");
         }
     }
 

@@ -24,7 +24,6 @@ mod layout;
 mod local_times;
 mod outbox;
 mod pauses;
-mod place;
 mod plans;
 mod pooler;
 mod portable;

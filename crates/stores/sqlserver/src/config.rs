@@ -5,7 +5,7 @@ use std::{fmt::Write as _, time::Duration};
 use queuebox_core::Secret;
 use queuebox_sql::{
     ForwardedAttempts, TableNames,
-    connection_string::{Parameter, Scheme, is_url, place::Place, unquoted},
+    connection_string::{Parameter, Scheme, is_url, unquoted},
     server::file,
 };
 
@@ -30,8 +30,6 @@ pub struct SqlServerConfig {
     pub certificate_name: Option<String>,
     /// Schema of the tables; `None` = `dbo`.
     pub schema: Option<String>,
-    /// Where the URL leads without the parameters that earlier releases ignored, if that is elsewhere.
-    pub earlier_place: Option<Place>,
     /// Most connections.
     pub pool_size: u32,
     /// For opening a connection, and for waiting for a free one.
@@ -55,7 +53,6 @@ impl SqlServerConfig {
             has_access_token: false,
             certificate_name: None,
             schema: None,
-            earlier_place: None,
             pool_size: 5,
             connect_timeout: Duration::from_secs(30),
             statement_timeout: Duration::from_secs(30),
@@ -77,7 +74,6 @@ impl SqlServerConfig {
         }
         let string = SCHEME.read(&url)?;
         let mut config = Self::new(string.target);
-        let has_port = config.target.port != 0;
         let (path, mut instance) = (config.target.database.clone(), None);
         let (mut encrypt, mut trusts) = (None, false);
         if let Some((host, _)) = config.target.host.split_once('\\') {
@@ -135,9 +131,6 @@ impl SqlServerConfig {
         config.target.tls.is_demanded = encrypt == Some(TlsMode::VerifyFull);
         if config.target.database.is_empty() {
             return Err(UrlError::Missing("database"));
-        }
-        if is_url && !has_port && config.target.port != PORT {
-            config.earlier_place = Some(Place { port: PORT, ..Place::of(&config.target, config.schema.as_deref()) });
         }
         Ok(config)
     }
@@ -252,7 +245,7 @@ mod tests {
             let target = SqlServerConfig::from_url(text).unwrap_or_else(|error| panic!("{text}: {error}")).target;
             let login = target.credentials().unwrap();
             assert_eq!(
-                (Place::of(&target, None).to_string(), target.tls.mode),
+                (format!("{}:{}/{}", target.host, target.port, target.database), target.tls.mode),
                 ("db:1434/shop".into(), TlsMode::Require),
                 "{text}"
             );

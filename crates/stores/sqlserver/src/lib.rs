@@ -23,7 +23,6 @@ mod local_times;
 mod outbox;
 mod parameters;
 mod pauses;
-mod place;
 mod portable;
 mod schema;
 mod session_limit;

@@ -8,7 +8,7 @@
 
 mod hosts;
 mod pairs;
-pub mod place;
+mod place;
 pub mod tls;
 
 use queuebox_core::{Secret, host_list::around_hosts, secret::has_at_after_host};
