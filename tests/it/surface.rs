@@ -120,8 +120,8 @@ async fn commands(world: &World, worker: &Worker, rows: &Rows, found: &mut Found
     world.db.execute("CREATE TABLE orders (id INT PRIMARY KEY)").await;
     world.db.execute(&world.printed(&["trigger", "orders", "--columns", "id"]).await).await;
     let manifests = world.write_manifests(worker.http, worker.management);
-    let broken =
-        "apiVersion: queuebox.io/v1alpha1\nkind: Relay\nmetadata: {name: shop}\nspec: {capture: {}, route: []}";
+    let broken = "{apiVersion: queuebox.io/v1alpha1, kind: Relay, metadata: {name: a}, spec: {route: []}}\n---\n\
+                  {apiVersion: queuebox.io/v1alpha1, kind: Relay, metadata: {name: b}, spec: {service: {}}}";
     std::fs::write(world.folder().join("broken.yaml"), broken).unwrap();
     let single_file = "database: {url: \"postgres://db/shop\", username: shop, password: invented}";
     std::fs::write(world.folder().join("queuebox.yml"), single_file).unwrap();

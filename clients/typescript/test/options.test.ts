@@ -80,7 +80,7 @@ test("a faulty tracer neither repeats a handler nor hides a failure", async () =
 });
 
 test("an isolation level that cannot be applied is refused", () => {
-  const own = { maxConcurrency: 1, claim: async () => [], execute: async () => 0, transaction: async () => {} };
+  const own = { maxConcurrency: 1, claim: async () => [], execute: async () => 0, evict: async () => [], isGone: async () => false, transaction: async () => {} };
   assert.throws(() => new InboxWorker(own, { source: "orders", isolation: "snapshot" as never }), /isolation: unsupported value "snapshot"/);
   assert.throws(() => new InboxWorker(own, { source: "orders", isolation: "serializable" }), /isolation: this database has no/);
 });

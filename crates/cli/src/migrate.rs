@@ -16,8 +16,8 @@ use crate::{
     output::{Output, Progress, print_json},
 };
 
-const OWN_TABLES_EXIST: &str = "Nothing to run: the tables exist, and migrations don't change tables with names of their own. \
-                                \"queuebox doctor\" says what they lack.";
+const OWN_TABLES_EXIST: &str = "The tables queuebox_* are up to date. Migrations don't change tables with names of their \
+                                own: \"queuebox doctor\" says what those lack.";
 
 /// `queuebox migrate`.
 #[derive(Debug, Args)]
@@ -120,7 +120,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     }
     let wanted = MigrateOptions { baseline: options.baseline, ..MigrateOptions::default() };
     let (outbox, inbox) = (&loaded.relay.database.outbox_table, &loaded.relay.database.inbox_table);
-    let has_own_names = outbox != "outbox" || inbox != "inbox";
+    let is_mapped = !loaded.relay.database.outbox_columns.is_empty() || !loaded.relay.database.inbox_columns.is_empty();
+    let has_own_names = outbox != "outbox" || inbox != "inbox" || is_mapped;
     if options.print {
         let statements = store.migration_statements(wanted).await?;
         store.close().await;

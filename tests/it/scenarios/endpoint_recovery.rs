@@ -68,19 +68,6 @@ async fn retries_become_due_on_request_and_after_a_success(kind: Kind) {
     world.finish().await;
 }
 
-async fn an_endpoint_is_disabled_without_the_columns_of_migration_19(kind: Kind) {
-    let settings = json!({ "backoff": { "initial": "300ms", "max": "300ms" }, "http": { "endpointsFrom": { "disableAfter": "1s" } } });
-    let world = with_printed_table(World::on(kind).await).await.destination("customers", settings);
-    world.db.execute("ALTER TABLE queuebox_endpoint DROP COLUMN counted_us").await;
-    add(&world, "1", "a").await;
-    world.receiver.answer_with(|it| Answer::status(if it.path() == "/events" { 200 } else { 500 }));
-    world.db.insert_all([message("a", 1), message("a", 2)]).await;
-    world.start().await;
-    assert!(world.command(&["doctor"]).await.1.contains("counted_us BIGINT"));
-    wait_count(&world, "hooks WHERE disabled_at IS NOT NULL", 1).await;
-    world.finish().await;
-}
-
 async fn a_failure_of_most_endpoints_after_a_restart_is_ours(kind: Kind) {
     let settings = json!({ "backoff": { "initial": "300ms", "max": "300ms" }, "http": { "endpointsFrom": { "disableAfter": "2s", "maxAttempts": 1000 } } });
     let world = with_printed_table(World::on(kind).await).await.destination("customers", settings);
@@ -111,7 +98,6 @@ on_every_database!(
     a_missed_copy_holds_no_key_and_fails_no_wait,
     a_disabled_endpoint_keeps_its_messages_for_a_week,
     retries_become_due_on_request_and_after_a_success,
-    an_endpoint_is_disabled_without_the_columns_of_migration_19,
 );
 on_sqlserver!(a_disabled_endpoint_keeps_its_messages_for_a_week, retries_become_due_on_request_and_after_a_success);
 

@@ -57,16 +57,6 @@ async fn only_what_worked_before_blocks_a_new_worker_on_postgres() {
     only_what_worked_before_blocks(world().await).await;
 }
 
-/// Workers then ask each other, as they do next to those of an earlier release.
-#[tokio::test]
-async fn connections_are_compared_without_the_column_health_on_postgres() {
-    let world = world().await;
-    pod(&world, None, &[]).ready().await;
-    world.db.execute("DELETE FROM queuebox_worker").await;
-    world.db.execute("ALTER TABLE queuebox_worker DROP COLUMN health").await;
-    only_what_worked_before_blocks(world).await;
-}
-
 #[tokio::test]
 async fn only_a_rollout_that_begins_without_the_old_database_leaves_it_on_postgres() {
     let (world, other) = (world().await, world().await);

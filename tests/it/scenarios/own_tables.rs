@@ -307,7 +307,7 @@ async fn migrate_creates_tables_with_names_of_their_own(kind: Kind) {
     let tables = |outbox: &str, inbox: &str| json!({ "database": { "migrate": "Manual", "outboxTableName": outbox, "inboxTableName": inbox } });
     let world = World::on(kind).await.relay(tables("billing", "billing_in"));
     world.db.execute(&command(&world, &["migrate", "--print"]).await.unwrap()).await;
-    assert!(command(&world, &["migrate"]).await.unwrap().contains("the tables exist"));
+    assert!(command(&world, &["migrate"]).await.unwrap().contains("are up to date"));
     let world = world.relay(tables("outbox", "inbox"));
     world.migrate().await;
     let world = world.relay(tables("audit", "audit_in"));

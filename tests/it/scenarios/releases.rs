@@ -169,12 +169,27 @@ impl Release {
         file.display().to_string()
     }
 
-    async fn start(&self) -> Worker {
+    fn spawn(&self) -> Worker {
         let (http, management) = (testkit::free_port(), testkit::free_port());
         let process = Process::queuebox(["run", "-f", &self.write_manifests(http, management)]);
-        let worker = Worker::of(process.env("DATABASE_URL", &self.address).spawn(), http, management);
+        Worker::of(process.env("DATABASE_URL", &self.address).spawn(), http, management)
+    }
+
+    async fn start(&self) -> Worker {
+        let worker = self.spawn();
         worker.ready().await;
         worker
+    }
+
+    /// Starts a worker that must refuse the tables, and returns the statements that it prints.
+    async fn refusal(&self) -> String {
+        let worker = self.spawn();
+        assert!(!worker.process.wait(PATIENCE).await.success());
+        let log = worker.process.output();
+        let start = ["CREATE TABLE", "ALTER TABLE"].iter().filter_map(|it| log.find(it)).min();
+        let script = &log[start.unwrap_or_else(|| panic!("{log}"))..];
+        assert!(script.contains("queuebox_worker") && script.contains("health"), "{log}");
+        script.to_owned()
     }
 
     /// Runs a command as the owner of the tables: whether it succeeded, and all that it printed.
@@ -648,18 +663,15 @@ async fn migrated_tables_have_the_indexes_of_new_ones_and_keep_their_default_of_
     }
 }
 
-/// With `migrate: Manual` workers deliver on the tables as they are, and need no restart after the migration.
+/// With `migrate: Manual` workers need only the shared tables, and no restart after the rest of the migration.
 async fn runs_while_a_migration_is_pending(dump: &'static str) {
     let release = Release { settings: "migrate: Manual, ", ..Release::load(dump).await };
+    release.world.db.execute(&release.refusal().await).await;
     let worker = release.start().await;
     release.is_delivered("outbox").await;
     assert_eq!(release.world.db.count("SELECT max(version) FROM queuebox_schema_history").await, 14);
     for said in [worker.process.output(), release.run(&["doctor"]).await] {
         assert!(said.contains("pending migrations: 15"), "{said}");
-    }
-    if dump.starts_with("a2c93e5") {
-        let (succeeded, said) = release.try_run(&["pause", "billing"]).await;
-        assert!(!succeeded && said.contains("queuebox_pause is missing"), "{said}");
     }
     release.run(&["migrate"]).await;
     release.pauses(&worker).await;
@@ -683,15 +695,17 @@ mod runs_while_a_migration_is_pending {
     }
 }
 
-/// The owner migrates later, and the worker gets its rights on the new table without a grant.
+/// The owner adds what the worker prints, and migrates later.
 #[tokio::test]
 async fn a_worker_that_may_not_migrate_runs_on_postgres() {
     let mut release = Release::load("a2c93e5/postgres.sql").await;
     let (db, role) = (release.world.db.clone(), testkit::unique("worker"));
     db.execute(&format!("CREATE ROLE {role} LOGIN PASSWORD 'w'")).await;
+    db.execute(&format!("GRANT SELECT ON ALL TABLES IN SCHEMA public TO {role}")).await;
+    release.address = format!("postgres://{role}:w@{}", db.address.rsplit_once('@').unwrap().1);
+    db.execute(&release.refusal().await).await;
     let grants = release.run(&["migrate", "--print-grants", &role]).await;
     db.execute(&grants.lines().filter(|line| line.starts_with("GRANT")).collect::<String>()).await;
-    release.address = format!("postgres://{role}:w@{}", db.address.rsplit_once('@').unwrap().1);
     let worker = release.start().await;
     release.is_delivered("outbox").await;
     let log = worker.process.output();
@@ -711,6 +725,7 @@ async fn a_worker_that_may_not_migrate_runs_on_mysql() {
     let grants = release.run(&["migrate", "--print-grants", &user]).await;
     db.execute(&grants.lines().filter(|line| line.starts_with("GRANT")).collect::<String>()).await;
     release.address = format!("mysql://{user}:w@{}", db.address.rsplit_once('@').unwrap().1);
+    db.execute(&release.refusal().await).await;
     let worker = release.start().await;
     release.is_delivered("outbox").await;
     let log = worker.process.output();
@@ -719,26 +734,18 @@ async fn a_worker_that_may_not_migrate_runs_on_mysql() {
     release.finish(worker).await;
 }
 
-/// No migration reaches renamed tables. They deliver as they are, and `doctor` has the statements for the rest.
+/// No numbered migration reaches renamed tables. They deliver as they are, once `migrate` has updated the shared ones.
 #[tokio::test]
-async fn renamed_tables_run_without_a_table_of_pauses() {
-    for dump in ["a2c93e5/postgres.sql", "a2c93e5/sqlite.sql"] {
+async fn renamed_tables_get_the_current_shared_tables() {
+    for dump in ["a2c93e5/postgres.sql", "a2c93e5/sqlite.sql", "f721e7e/mysql.sql"] {
         let release = Release { settings: "migrate: Manual, outboxTableName: letters, ", ..Release::load(dump).await };
-        let db = &release.world.db;
-        db.execute("ALTER TABLE outbox RENAME TO letters").await;
+        release.world.db.execute("ALTER TABLE outbox RENAME TO letters").await;
+        release.refusal().await;
+        assert!(release.run(&["migrate", "--print"]).await.contains("health"));
+        assert!(release.run(&["migrate"]).await.contains("queuebox_* are up to date"));
+        assert!(!release.run(&["migrate", "--print"]).await.contains("health"));
         let worker = release.start().await;
         release.is_delivered("letters").await;
-        let statements = async || {
-            let said = release.run(&["doctor"]).await;
-            let parts = said.split("create it with:").skip(1);
-            parts.map(|part| part.split_once(';').unwrap().0.to_owned()).collect::<Vec<_>>()
-        };
-        let missing = statements().await;
-        assert_eq!(missing.len(), if db.kind == Kind::Postgres { 2 } else { 1 }, "{missing:?}");
-        for statement in missing {
-            db.execute(&statement).await;
-        }
-        assert_eq!(statements().await, [""; 0]);
         release.pauses(&worker).await;
         release.finish(worker).await;
     }

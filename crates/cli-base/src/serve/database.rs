@@ -168,9 +168,11 @@ pub(super) async fn try_open(
             match migration::start(&store, |step| startup.report_step(step)).await {
                 Ok(unfinished) => migration = unfinished,
                 // A login that may not change tables can still work on them.
-                Err(fault) if fault.code == FaultCode::Permission && store.check().await.is_ok() => {
-                    tracing::warn!("cannot migrate, using the tables as they are: {}", fault.detail);
-                }
+                Err(fault) if fault.code == FaultCode::Permission => match store.check().await {
+                    Ok(_) => tracing::warn!("cannot migrate, using the tables as they are: {}", fault.detail),
+                    Err(lack) if lack.code == FaultCode::IncompleteSchema => return Err(lack),
+                    Err(_) => return Err(fault),
+                },
                 Err(fault) => return Err(fault),
             }
         }
@@ -267,13 +269,6 @@ pub async fn check_endpoints(relay: &Relay, store: &dyn Store) -> Result<Vec<Str
             Err(fault) => return Err(explained(&from.table, fault)),
         }
         tables.forget_failing(&[]).await.map_err(|fault| explained("queuebox_endpoint", fault))?;
-        if from.announces_failures() {
-            let columns = tables.failure_times(&[]).await.and(tables.notice_states(&[]).await);
-            columns.map_err(|fault| Fault {
-                detail: format!("Destination {name} has failingTopic or recoveredTopic: {fault}"),
-                ..fault
-            })?;
-        }
     }
     Ok(problems)
 }

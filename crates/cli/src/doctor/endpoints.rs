@@ -69,9 +69,6 @@ async fn warnings(relay: &Relay, store: &dyn Store) -> Result<Vec<String>, Fault
             let others = if ids.len() > 1 { format!(" and {} more", ids.len() - 1) } else { String::new() };
             warnings.push(format!("{warning} (id {:?}{others})", ids[0]));
         }
-        if let Err(fault) = tables.failure_times(&[]).await {
-            warnings.push(format!("disableAfter starts again whenever a worker does: {fault}"));
-        }
     }
     warnings.sort_unstable();
     warnings.dedup();

@@ -7,6 +7,7 @@ use queuebox_core::{
         Fence, Scope,
         lanes::{IN_RECOVERY, Take, WorkerRow},
         outbox::{Destinations, Outcome, Routing},
+        schema::MigrateOptions,
     },
 };
 
@@ -63,12 +64,9 @@ pub async fn registration_can_be_repeated<H: StoreHarness>() {
     assert!(!seen(&w, &fence).await.unwrap().live);
 }
 
-/// A worker has a record from its registration on. On older tables it works without one.
-pub async fn health_is_recorded_where_the_table_has_its_column<H: StoreHarness>() {
+/// A worker has a record from its registration on.
+pub async fn health_is_recorded<H: StoreHarness>() {
     let w = World::<H>::start().await;
-    if w.store.check().await.unwrap().version < 18 {
-        w.h.execute("ALTER TABLE queuebox_worker ADD health TEXT").await;
-    }
     let fence = w.worker("relay").await;
     assert_eq!(seen(&w, &fence).await.unwrap().health.as_deref(), Some(""));
     let record = r#"{"topics": ["\u00e4'"]}"#.repeat(4_000);
@@ -77,12 +75,26 @@ pub async fn health_is_recorded_where_the_table_has_its_column<H: StoreHarness>(
     }
     assert_fenced("set_health", w.store.set_health(&Fence { token: Uuid::new_v4(), ..fence.clone() }, "{}").await);
     assert!(seen(&w, &fence).await.unwrap().health == Some(record));
+}
 
-    w.h.execute("ALTER TABLE queuebox_worker DROP COLUMN health").await;
-    w.store.check().await.unwrap();
-    let fence = w.worker("relay").await;
-    w.store.set_health(&fence, "{}").await.unwrap();
-    assert_eq!(seen(&w, &fence).await.unwrap().health, None);
+/// Workers refuse shared tables that lack a column, and a migration adds it although the history has nothing to run.
+pub async fn shared_tables_are_brought_up_to_date<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    w.store.migrate(MigrateOptions::default()).await.unwrap();
+    for (table, columns) in
+        [("queuebox_worker", &["health"][..]), ("queuebox_endpoint", &["notice_stage", "last_failure"])]
+    {
+        for column in columns {
+            w.h.execute(&format!("ALTER TABLE {table} DROP COLUMN {column}")).await;
+        }
+        let column = columns[0];
+        let refusal = w.store.check().await.unwrap_err().detail;
+        assert!(refusal.contains(table) && refusal.contains(column), "{refusal}");
+        let printed = w.store.migration_statements(MigrateOptions::default()).await.unwrap();
+        assert!(printed.iter().any(|sql| sql.contains("ALTER TABLE") && sql.contains(column)), "{printed:?}");
+        w.store.migrate(MigrateOptions::default()).await.unwrap();
+        w.store.check().await.unwrap();
+    }
 }
 
 /// The number of lanes is part of the hash's name.

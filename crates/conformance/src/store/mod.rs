@@ -215,7 +215,8 @@ macro_rules! store_tests {
             another_lane_hash_stands_by
             two_relays_never_share_a_table
             renewal_covers_claimed_rows
-            health_is_recorded_where_the_table_has_its_column
+            health_is_recorded
+            shared_tables_are_brought_up_to_date
         );
         $crate::store_tests!(@module pauses, $harness;
             pauses_are_shared_and_stay

@@ -70,9 +70,11 @@ impl Case {
 /// The cases whose SQL all databases understand.
 const SHARED_CASES: &[Case] = &[
     Case::empty("an empty database, mapped columns", MAPPED_NAMES, &[]),
-    Case { version: Some(14), ..Case::migrated("version 14", &[]) }.with_migration(),
+    Case { version: Some(14), ..Case::migrated("version 14", &["ALTER TABLE queuebox_worker ADD COLUMN health TEXT"]) }
+        .with_migration(),
     Case::migrated("no inbox and no pauses", &["DROP TABLE inbox", "DROP TABLE queuebox_pause"]),
     Case::migrated("no workers", &["DROP TABLE queuebox_worker"]),
+    Case::migrated("no records of workers", &["ALTER TABLE queuebox_worker DROP COLUMN health"]).with_migration(),
     Case::migrated("no lanes", &["DROP TABLE queuebox_lane"]),
     Case::migrated("no pauses", &["DROP TABLE queuebox_pause"]),
     Case::migrated(
@@ -85,7 +87,6 @@ const SHARED_CASES: &[Case] = &[
             "ALTER TABLE outbox DROP COLUMN first_due_at",
             "ALTER TABLE outbox ADD COLUMN first_due_at INTEGER",
             "ALTER TABLE inbox DROP COLUMN content_type",
-            "ALTER TABLE queuebox_worker DROP COLUMN health",
         ],
     ),
     Case::empty("all columns are missing, and some are mapped", MAPPED_NAMES, BARE_TABLES),

@@ -77,7 +77,7 @@ pub struct WorkerRow {
     pub live: bool,
     /// What is left of its lease.
     pub lease_left_ms: u64,
-    /// Its record, see [`Lanes::set_health`]. Workers of earlier releases write none.
+    /// Its record, see [`Lanes::set_health`]. A worker that is too old to run next to this one may have none.
     pub health: Option<String>,
 }
 
@@ -143,8 +143,7 @@ pub trait Lanes: Send + Sync + 'static {
     /// renewed: [`crate::Class::Fenced`].
     async fn renew(&self, fence: &Fence, lease_ms: u64) -> Result<(), Fault>;
 
-    /// Records what works for the worker, as ASCII text that only the engine understands. Does nothing if the table
-    /// has no column `health`.
+    /// Records what works for the worker, as ASCII text that only the engine understands.
     async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault>;
 
     /// The name under which the lanes of a table are stored. The lease of a source is lane 0 of another name.

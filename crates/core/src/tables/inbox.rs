@@ -14,7 +14,6 @@ pub const INBOX: Table = Table {
     key: "inbox",
     name: "inbox",
     since: 2,
-    is_required: true,
     columns: COLUMNS,
     constraints: CONSTRAINTS,
     options: Definitions { mysql: MYSQL_OPTIONS, ..Definitions::NONE },

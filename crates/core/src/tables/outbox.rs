@@ -14,7 +14,6 @@ pub const OUTBOX: Table = Table {
     key: "outbox",
     name: "outbox",
     since: 1,
-    is_required: true,
     columns: COLUMNS,
     constraints: CONSTRAINTS,
     options: Definitions { postgres: "WITH (fillfactor = 50)", mysql: MYSQL_OPTIONS, ..Definitions::NONE },

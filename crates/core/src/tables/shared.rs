@@ -10,7 +10,6 @@ pub const WORKER: Table = Table {
     key: "worker",
     name: "queuebox_worker",
     since: 14,
-    is_required: true,
     columns: &[
         Column::required("worker", 14, WORKER_NAME),
         Column::required("token", 14, TOKEN),
@@ -54,7 +53,6 @@ pub const LANE: Table = Table {
     key: "lane",
     name: "queuebox_lane",
     since: 14,
-    is_required: true,
     columns: &[
         Column::required("scope", 14, REQUIRED_EXACT_TEXT),
         Column::required("lane", 14, LANE_NUMBER),
@@ -95,7 +93,6 @@ pub const PAUSE: Table = Table {
     key: "pause",
     name: "queuebox_pause",
     since: 14,
-    is_required: false,
     columns: &[
         Column::required("scope", 14, REQUIRED_EXACT_TEXT),
         Column::required("destination", 14, REQUIRED_EXACT_TEXT),
@@ -125,7 +122,6 @@ pub const ENDPOINT: Table = Table {
     key: "endpoint",
     name: "queuebox_endpoint",
     since: 18,
-    is_required: false,
     columns: &[
         Column::required("scope", 18, REQUIRED_EXACT_TEXT),
         Column::required("destination", 18, REQUIRED_EXACT_TEXT),

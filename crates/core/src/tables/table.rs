@@ -11,8 +11,6 @@ pub struct Table {
     pub name: &'static str,
     /// The version of the migration that creates the table.
     pub since: u32,
-    /// Workers don't start without the table.
-    pub is_required: bool,
     /// The columns, in the order of `CREATE TABLE`.
     pub columns: &'static [Column],
     /// What follows the columns in `CREATE TABLE`.

@@ -16,7 +16,6 @@ use queuebox_core::{
         lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
-use queuebox_sql::Condition;
 
 use crate::{
     MysqlStore,
@@ -31,12 +30,8 @@ pub const LANE_HASH: &str = "crc32/64";
 
 /// A worker whose reply was lost registers again with the same name and token.
 const REGISTER: &str = "
-INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash,
-       health, --if health
-       lease_expires_at)
-VALUES (?, ?, ?, ?, ?,
-       ?, --if health
-       TIMESTAMPADD(MICROSECOND, ?, UTC_TIMESTAMP(6)))
+INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash, health, lease_expires_at)
+VALUES (?, ?, ?, ?, ?, ?, TIMESTAMPADD(MICROSECOND, ?, UTC_TIMESTAMP(6)))
     ON DUPLICATE KEY UPDATE lease_expires_at = CASE WHEN token = ? AND lease_expires_at > UTC_TIMESTAMP(6)
                                                     THEN TIMESTAMPADD(MICROSECOND, ?, UTC_TIMESTAMP(6)) ELSE lease_expires_at END";
 
@@ -67,17 +62,11 @@ UPDATE {worker} w STRAIGHT_JOIN
 
 /// The workers, which have no lane in the first column, and the lanes of a scope.
 const SURVEY: &str = "
-SELECT NULL, w.worker, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at), w.relay_uid, w.config, w.lane_hash
-       , w.health --if health
+SELECT NULL, w.worker, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at), w.relay_uid, w.config, w.lane_hash, w.health
   FROM {worker} w
  UNION ALL
-SELECT l.lane, l.worker, l.term, NULL, NULL, NULL
-       , NULL --if health
+SELECT l.lane, l.worker, l.term, NULL, NULL, NULL, NULL
   FROM {lane} l WHERE l.scope = ?";
-
-const HAS_HEALTH: &str = "
-SELECT 1 FROM information_schema.columns
- WHERE table_schema = DATABASE() AND table_name = 'queuebox_worker' AND column_name = 'health'";
 
 const SET_HEALTH: &str =
     "UPDATE {worker} SET health = ? WHERE worker = ? AND token = ? AND lease_expires_at > UTC_TIMESTAMP(6)";
@@ -136,19 +125,6 @@ fn names(rows: &[sqlx::mysql::MySqlRow]) -> Result<Vec<String>, Error> {
 }
 
 impl MysqlStore {
-    async fn has_health(&self) -> Result<bool, Error> {
-        self.tables
-            .health_column
-            .exists(Box::pin(async { Ok(!self.db.rows(&self.sql(HAS_HEALTH), Args::new()).await?.is_empty()) }))
-            .await
-    }
-
-    /// Renders a template whose lines depend on the column `health`.
-    fn health_sql(&self, template: &'static str, has_health: bool) -> Arc<str> {
-        let conditions: &[Condition] = if has_health { &[Condition::Health] } else { &[] };
-        self.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, conditions))
-    }
-
     async fn take_within(&self, tx: &mut Conn, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Error> {
         let lanes = lane_rows(&tx.rows(&self.sql(LOCK_LANES), Args::new().bind(scope)).await?)?;
         let args = Args::new().bind(fence.worker.as_str()).bind(scope);
@@ -237,11 +213,10 @@ impl Lanes for MysqlStore {
             .uuid(new.fence.token)
             .bind(new.relay_uid.as_str())
             .bind(new.config.as_str())
-            .bind(LANE_HASH);
-        let has_health = self.has_health().await?;
-        let args = if has_health { args.bind(new.health.as_str()) } else { args };
+            .bind(LANE_HASH)
+            .bind(new.health.as_str());
         let args = args.bind(lease_us).uuid(new.fence.token).bind(lease_us);
-        self.db.write(&self.health_sql(REGISTER, has_health), args).await?;
+        self.db.write(&self.sql(REGISTER), args).await?;
         self.check_fence(&new.fence).await?;
         for worker in names(&self.db.rows(&self.sql(ENDED), Args::new()).await?)? {
             match self.db.write(&self.sql(REMOVE_ENDED), Args::new().bind(worker)).await {
@@ -276,9 +251,6 @@ impl Lanes for MysqlStore {
     }
 
     async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
-        if !self.has_health().await? {
-            return Ok(());
-        }
         let args = Args::new().bind(health).bind(fence.worker.as_str()).uuid(fence.token);
         let written = self.db.write(&self.sql(SET_HEALTH), args).await?;
         if written.rows_affected() == 0 { Err(Error::Fenced.into()) } else { Ok(()) }
@@ -290,8 +262,7 @@ impl Lanes for MysqlStore {
 
     async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
         let mut survey = LaneOwnership::default();
-        let has_health = self.has_health().await?;
-        for row in &self.db.rows(&self.health_sql(SURVEY, has_health), Args::new().bind(scope)).await? {
+        for row in &self.db.rows(&self.sql(SURVEY), Args::new().bind(scope)).await? {
             let mut cells = RowReader::of(row);
             if let Some(lane) = cells.next()? {
                 survey.lanes.push(LaneRow { lane, worker: cells.next()?, term: cells.next()? });
@@ -300,7 +271,7 @@ impl Lanes for MysqlStore {
             let (worker, left_us): (String, i64) = (cells.next()?, cells.next()?);
             let (relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?);
             let lease_left_ms = u64::try_from(left_us / 1_000).unwrap_or_default();
-            let health = if has_health { cells.next()? } else { None };
+            let health = cells.next()?;
             survey.workers.push(WorkerRow {
                 worker,
                 relay_uid,

@@ -16,7 +16,6 @@ use queuebox_core::{
         lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
-use queuebox_sql::Condition;
 
 use crate::{
     PostgresStore,
@@ -30,12 +29,8 @@ pub const LANE_HASH: &str = "hashtextextended/64";
 
 /// A worker whose reply was lost registers again with the same name and token.
 const REGISTER: &str = "
-INSERT INTO {worker} AS w (worker, token, relay_uid, config, lane_hash,
-       health, --if health
-       lease_expires_at)
-VALUES ($1, $2, $3, $4, $5,
-       $7, --if health
-       clock_timestamp() + $6::bigint * interval '1 millisecond')
+INSERT INTO {worker} AS w (worker, token, relay_uid, config, lane_hash, health, lease_expires_at)
+VALUES ($1, $2, $3, $4, $5, $7, clock_timestamp() + $6::bigint * interval '1 millisecond')
     ON CONFLICT (worker) DO UPDATE SET lease_expires_at = excluded.lease_expires_at
  WHERE w.token = excluded.token AND w.lease_expires_at > clock_timestamp()
 RETURNING 1";
@@ -65,16 +60,13 @@ WITH renewed AS (
 )
 SELECT 1 FROM renewed";
 
-const HAS_HEALTH: &str = "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass('{worker}') AND attname = 'health'";
-
 const SET_HEALTH: &str = "
 UPDATE {worker} SET health = $3 WHERE worker = $1 AND token = $2 AND lease_expires_at > clock_timestamp() RETURNING 1";
 
 const SURVEY: &str = "
 SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at > clock_timestamp(),
        (extract(epoch FROM w.lease_expires_at - clock_timestamp()) * 1000)::bigint, NULL::integer, NULL::bigint,
-       w.health --if health
-       NULL::text --unless health
+       w.health
   FROM {worker} w
 UNION ALL
 SELECT l.worker, NULL, NULL, NULL, NULL, NULL, l.lane, l.term, NULL FROM {lane} l WHERE l.scope = $1";
@@ -165,19 +157,6 @@ WITH fence AS MATERIALIZED (
 SELECT 1 FROM fence";
 
 impl PostgresStore {
-    async fn has_health(&self) -> Result<bool, Error> {
-        self.tables
-            .health_column
-            .exists(Box::pin(async { Ok(!self.db.rows(&self.sql(HAS_HEALTH), Args::new()).await?.is_empty()) }))
-            .await
-    }
-
-    /// Renders a template whose lines depend on the column `health`.
-    fn health_sql(&self, template: &'static str, has_health: bool) -> Arc<str> {
-        let conditions: &[Condition] = if has_health { &[Condition::Health] } else { &[] };
-        self.tables.get().statement(&[template], has_health.into(), |tables| tables.render(template, conditions))
-    }
-
     async fn register_worker(&self, new: &Registration) -> Result<(), Error> {
         let args = Args::new()
             .bind(new.fence.worker.as_str())
@@ -185,10 +164,9 @@ impl PostgresStore {
             .bind(new.relay_uid.as_str())
             .bind(new.config.as_str())
             .bind(LANE_HASH)
-            .bind(i64::try_from(new.lease_ms).unwrap_or(i64::MAX));
-        let has_health = self.has_health().await?;
-        let args = if has_health { args.bind(new.health.as_str()) } else { args };
-        if self.db.rows(&self.health_sql(REGISTER, has_health), args).await?.is_empty() {
+            .bind(i64::try_from(new.lease_ms).unwrap_or(i64::MAX))
+            .bind(new.health.as_str());
+        if self.db.rows(&self.sql(REGISTER), args).await?.is_empty() {
             return Err(Error::Fenced);
         }
         self.db.rows(&self.sql(SWEEP), Args::new()).await?;
@@ -297,9 +275,6 @@ impl Lanes for PostgresStore {
     }
 
     async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
-        if !self.has_health().await? {
-            return Ok(());
-        }
         let args = Args::new().bind(fence.worker.as_str()).bind(fence.token).bind(health);
         if self.db.rows(&self.sql(SET_HEALTH), args).await?.is_empty() { Err(Error::Fenced.into()) } else { Ok(()) }
     }
@@ -310,7 +285,7 @@ impl Lanes for PostgresStore {
 
     async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
         let mut survey = LaneOwnership::default();
-        for row in &self.db.rows(&self.health_sql(SURVEY, self.has_health().await?), Args::new().bind(scope)).await? {
+        for row in &self.db.rows(&self.sql(SURVEY), Args::new().bind(scope)).await? {
             let mut cells = RowReader::of(row);
             let worker: Option<String> = cells.next()?;
             let (relay_uid, config, lane_hash): (Option<String>, Option<String>, Option<String>) =

@@ -40,8 +40,6 @@ pub struct Layout {
     pub merges_keys: bool,
     /// `outbox.max_attempts` has a default.
     pub has_attempts_default: bool,
-    /// `queuebox_pause` is there.
-    pub has_pause_table: bool,
     /// The inbox has a trigger that runs after inserts.
     pub has_inbox_trigger: bool,
     /// What there is to grant rights on.

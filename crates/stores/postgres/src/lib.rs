@@ -62,7 +62,7 @@ impl PostgresStore {
         let names = Names::check(&config.names, Quote::Double, config.schema.as_deref()).map_err(Error::Names)?;
         let config = Arc::new(config);
         Ok(Self {
-            tables: CurrentTables::new(names.clone(), Layout { has_pause_table: true, ..Layout::default() }),
+            tables: CurrentTables::new(names.clone(), Layout::default()),
             names,
             db: Db::new(config.clone()),
             wake: Wake::new(),

@@ -22,8 +22,6 @@ pub enum Condition {
     Failed,
     /// Columns of the application are sent as headers.
     HeaderColumns,
-    /// The table of workers has the column `health`.
-    Health,
     /// The column `sequence` is an identity column of SQL Server.
     Identity,
     /// The tables have the indexes that statements name.
@@ -77,7 +75,6 @@ impl FromStr for Condition {
             "direct" => Self::Direct,
             "failed" => Self::Failed,
             "header_columns" => Self::HeaderColumns,
-            "health" => Self::Health,
             "identity" => Self::Identity,
             "indexes" => Self::Indexes,
             "locks" => Self::Locks,

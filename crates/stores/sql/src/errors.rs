@@ -293,12 +293,6 @@ pub fn is_broken(error: &sqlx::Error) -> bool {
     matches!(error, sqlx::Error::Io(_) | sqlx::Error::Tls(_) | sqlx::Error::Protocol(_) | sqlx::Error::WorkerCrashed)
 }
 
-/// A pause was asked for on tables that have no place for it.
-pub fn no_pause_table() -> Fault {
-    let detail = "the table queuebox_pause is missing; \"queuebox doctor\" says how to create it";
-    Fault::misconfigured(FaultCode::Schema, detail)
-}
-
 /// The database works, but not as the manifest says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Misconfigured {

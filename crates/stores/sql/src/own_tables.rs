@@ -1,7 +1,8 @@
 //! `queuebox migrate` for a Relay whose tables have names of their own.
 //!
 //! A schema has one history, which belongs to the tables with the default names. So other tables are created from the same
-//! files without a record. Later migrations leave them alone, because they cannot be told from an application's.
+//! files without a record. Later migrations leave them alone, because they cannot be told from an application's. Only the
+//! [shared tables](crate::shared_tables) are brought up to date.
 
 use queuebox_core::{
     FaultCode,
@@ -13,19 +14,18 @@ use crate::{Catalog, Migration, Names, errors::Misconfigured, migrations::refuse
 /// Whether the tables have names of their own.
 ///
 /// # Errors
-/// Columns are mapped, which only the table of an application needs, or there is a baseline for such tables.
+/// There is a baseline for such tables.
 pub fn are_wanted(names: &Names, options: MigrateOptions) -> Result<bool, Misconfigured> {
-    let renamed = names.renamed();
-    if options.baseline.is_some() || renamed.iter().any(|key| key.starts_with("columnMapping")) {
+    if options.baseline.is_some() {
         refuse_renamed(names)?;
     }
-    Ok(!renamed.is_empty())
+    Ok(!names.renamed().is_empty())
 }
 
 /// The templates that create both tables; none if both exist. `has` looks for `outbox` and `inbox`.
 ///
 /// # Errors
-/// Only one of them exists.
+/// Only one of them exists. Or columns are mapped, which only the table of an application needs.
 pub fn creation(
     catalog: &Catalog,
     names: &Names,
@@ -34,6 +34,9 @@ pub fn creation(
     let detail = match (has("outbox"), has("inbox")) {
         (true, true) => return Ok(Vec::new()),
         (false, false) => {
+            if names.renamed().iter().any(|key| key.starts_with("columnMapping")) {
+                refuse_renamed(names)?;
+            }
             return Ok(files(catalog).flat_map(|file| Migration::statements(file.sql)).map(|(_, sql)| sql).collect());
         }
         (true, false) => format!(

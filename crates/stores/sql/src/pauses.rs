@@ -1,4 +1,4 @@
-//! Destinations that users pause (contract 7.7). The store makes sure that their table exists.
+//! Destinations that users pause (contract 7.7).
 //!
 //! Every database reads the constants `'1'` and `'0'` as truth values.
 
@@ -47,11 +47,6 @@ pub async fn set<P: Portable>(
     }
     let change = fill(CHANGE, &[("paused", if is_paused { "'1'" } else { "'0'" })]);
     Ok(store.count_changed(Statement::new::<P>(&change, values())).await? > 0)
-}
-
-/// The result of [`set`] for tables that have none for pauses.
-pub fn set_without_table(is_paused: bool) -> Result<bool, Fault> {
-    if is_paused { Err(crate::errors::no_pause_table()) } else { Ok(false) }
 }
 
 struct PauseRows;

@@ -13,7 +13,6 @@ use crate::{
     Condition, Names,
     adaptations::Adaptations,
     columns,
-    health_column::HealthColumn,
     optional::{self, OptionalColumns},
     template::expand,
 };
@@ -89,8 +88,6 @@ impl<L: TableLayout> Snapshot<L> {
 pub struct CurrentTables<L> {
     snapshot: RwLock<Arc<Snapshot<L>>>,
     checking: tokio::sync::Mutex<()>,
-    /// Whether workers can record their health.
-    pub health_column: HealthColumn,
 }
 
 impl<L: TableLayout> CurrentTables<L> {
@@ -104,11 +101,7 @@ impl<L: TableLayout> CurrentTables<L> {
             checked: None,
             statements: Mutex::default(),
         };
-        Self {
-            snapshot: RwLock::new(Arc::new(snapshot)),
-            checking: tokio::sync::Mutex::default(),
-            health_column: HealthColumn::default(),
-        }
+        Self { snapshot: RwLock::new(Arc::new(snapshot)), checking: tokio::sync::Mutex::default() }
     }
 
     /// The snapshot for one operation.
@@ -149,7 +142,6 @@ pub struct Check<'t, L> {
 impl<L> Check<'_, L> {
     /// Makes its findings the current snapshot.
     pub fn finish(self, layout: L, optional: OptionalColumns, adaptations: Adaptations, checked: Checked) {
-        self.tables.health_column.forget();
         let mut current = self.tables.snapshot.write();
         let names = current.names.clone();
         *current = Arc::new(Snapshot {

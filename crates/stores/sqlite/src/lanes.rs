@@ -10,7 +10,6 @@ use queuebox_core::{
         lanes::{IN_RECOVERY, LaneOwnership, LaneRow, Registration, Take, WorkerRow},
     },
 };
-use queuebox_sql::Condition;
 use sqlx::Row as _;
 
 use crate::{
@@ -45,11 +44,8 @@ UPDATE {outbox} SET {o.lease_expires_at} = ?1, {o.updated_at} = ?2
 
 const WORKERS: &str = "
 SELECT worker, relay_uid, config, lane_hash, lease_expires_at > ?1, lease_expires_at,
-       health --if health
-       NULL --unless health
+       health
   FROM {worker} ORDER BY worker";
-
-const HAS_HEALTH: &str = "SELECT EXISTS (SELECT 1 FROM pragma_table_xinfo('queuebox_worker') WHERE name = 'health')";
 
 const SET_HEALTH: &str = "UPDATE {worker} SET health = ?1 WHERE worker = ?2";
 
@@ -90,28 +86,6 @@ const REMOVE: &str = "
 DELETE FROM {worker} WHERE worker = ?1 AND token = ?2";
 
 impl SqliteStore {
-    async fn has_health(&self) -> Result<bool, Fault> {
-        self.inner
-            .tables
-            .health_column
-            .exists(Box::pin(async {
-                let mut session = self.read(None).await?;
-                sqlx::query_scalar(HAS_HEALTH).fetch_one(session.connection()).await.map_err(|error| classify(&error))
-            }))
-            .await
-    }
-
-    /// Renders a template whose lines depend on the column `health`.
-    fn health_sql(&self, template: &'static str, has_health: bool) -> sqlx::AssertSqlSafe<Arc<str>> {
-        let conditions: &[Condition] = if has_health { &[Condition::Health] } else { &[] };
-        queuebox_sql::statement(
-            self.inner
-                .tables
-                .get()
-                .statement(&[template], has_health.into(), |tables| tables.render(template, conditions)),
-        )
-    }
-
     async fn write_health(&self, session: &mut Session, fence: &Fence, health: &str) -> Result<(), Fault> {
         let query = sqlx::query(self.sql(SET_HEALTH)).bind(health).bind(&fence.worker);
         query.execute(session.connection()).await.map(drop).map_err(|error| classify(&error))
@@ -156,7 +130,6 @@ impl Lanes for SqliteStore {
 
     async fn register(&self, new: &Registration) -> Result<(), Fault> {
         self.vouch_for(new.fence.token).await?;
-        let has_health = self.has_health().await?;
         let mut session = self.write(None).await?;
         let lease = session.later(lease_us(new.lease_ms));
         let run = async {
@@ -175,9 +148,7 @@ impl Lanes for SqliteStore {
         if run.await.map_err(|error| classify(&error))?.rows_affected() == 0 {
             return Err(lost(&new.fence));
         }
-        if has_health {
-            self.write_health(&mut session, &new.fence, &new.health).await?;
-        }
+        self.write_health(&mut session, &new.fence, &new.health).await?;
         session.commit().await
     }
 
@@ -207,9 +178,6 @@ impl Lanes for SqliteStore {
     }
 
     async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
-        if !self.has_health().await? {
-            return Ok(());
-        }
         let mut session = self.write(Some(fence)).await?;
         self.write_health(&mut session, fence, health).await?;
         session.commit().await
@@ -221,11 +189,10 @@ impl Lanes for SqliteStore {
 
     async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
         self.look_for_the_dead().await?;
-        let has_health = self.has_health().await?;
         let mut session = self.read(None).await?;
         let now_us = session.now_us;
         let run = async {
-            let workers = sqlx::query(self.health_sql(WORKERS, has_health))
+            let workers = sqlx::query(self.sql(WORKERS))
                 .bind(session.now.clone())
                 .fetch_all(session.connection())
                 .await?

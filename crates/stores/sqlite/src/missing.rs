@@ -6,7 +6,7 @@ use queuebox_core::{Fault, FaultCode};
 use queuebox_sql::{
     Dialect, Migration, Quote,
     tables::{
-        self, Index, PAUSE, Role, Table,
+        self, Index, Role, Table,
         changes::{Change, compare},
     },
 };
@@ -42,12 +42,10 @@ fn place(change: &Change) -> (Option<usize>, u8) {
 }
 
 impl SqliteStore {
-    /// Lists the changes without which workers cannot run. If there are any, the table of pauses is among them too.
+    /// Lists the changes without which workers cannot run.
     pub(crate) fn required_changes(&self, actual: &ActualSchema) -> Vec<Change> {
-        let is_required = |change: Change| change.is_required() || is_outdated_table(change);
         let mut changes = compare(actual, self.names());
-        let lacks_something = changes.iter().copied().any(is_required);
-        changes.retain(|change| is_required(*change) || (lacks_something && change.creates(&PAUSE)));
+        changes.retain(|change| change.is_required() || is_outdated_table(*change));
         changes.dedup_by(|later, first| is_outdated_table(*later) && later.table() == first.table());
         changes.sort_by_key(place);
         changes
@@ -121,6 +119,10 @@ impl SqliteStore {
             let statements = files.flat_map(|file| Migration::statements(file.sql)).enumerate();
             let wanted = statements.filter(|(place, _)| places.contains(place));
             templates.extend(wanted.map(|(_, (_, sql))| self.names().with_own_indexes(sql)));
+        }
+        if !table.holds_messages() {
+            let later = table.columns_after(Dialect::Sqlite, CATALOG.base());
+            templates.extend(later.map(|column| table.addition(Dialect::Sqlite, column)));
         }
         templates
     }

@@ -22,10 +22,7 @@ use queuebox_sql::{
     rows::applied,
     schema::{Note, report},
     steps,
-    tables::{
-        PAUSE,
-        changes::{Change, compare},
-    },
+    tables::changes::compare,
 };
 use sqlx::{Row as _, SqliteConnection};
 
@@ -106,16 +103,7 @@ impl SqliteStore {
 
     /// What workers run with, but users should know of, each with what fixes it.
     async fn notes(&self, connection: &mut SqliteConnection, version: u32) -> Result<Vec<Note>, sqlx::Error> {
-        let mut notes = Vec::new();
-        let pending = CATALOG.pending_note(version, self.names());
-        if !self.can_pause(&mut *connection).await? {
-            let fix = match pending {
-                Some(_) => "run \"queuebox migrate\"".to_owned(),
-                None => format!("create it with:\n{};", self.statements(Change::CreateTable(&PAUSE)).join(";\n")),
-            };
-            notes.push(("destinations cannot be paused: the table queuebox_pause is missing".to_owned(), Some(fix)));
-        }
-        notes.extend(pending);
+        let mut notes = Vec::from_iter(CATALOG.pending_note(version, self.names()));
         notes.extend(self.adaptations(&self.outbox_columns(&mut *connection).await?).notes());
         if let Some(default) = self.attempts_default(connection).await? {
             notes.push((
@@ -144,6 +132,17 @@ impl SqliteStore {
             .map_err(|error| Fault::misconfigured(FaultCode::Migrations, error.to_string()))
     }
 
+    async fn planned_statements(
+        &self,
+        connection: &mut SqliteConnection,
+        options: &MigrateOptions,
+    ) -> Result<Vec<String>, Fault> {
+        let actual = self.read_schema(connection).await.map_err(|error| classify(&error))?;
+        let mut templates = statements_of(&self.plan(connection, &actual, options).await?);
+        templates.retain(|sql| !actual.has_addition(self.names(), sql));
+        Ok(templates.iter().map(|sql| self.names().render(sql, &[]).trim().to_owned()).collect())
+    }
+
     /// Rows that no worker ever reads.
     async fn unknown_states(&self, connection: &mut SqliteConnection) -> Result<Finding, sqlx::Error> {
         let mut unknown = Vec::new();
@@ -167,7 +166,9 @@ impl Schema for SqliteStore {
     }
 
     async fn migrate(&self, options: MigrateOptions) -> Result<Migrated, Fault> {
-        if own_tables::are_wanted(self.names(), options)? {
+        let has_own_names = own_tables::are_wanted(self.names(), options)?;
+        self.update_shared_tables().await?;
+        if has_own_names {
             return self.create_own_tables().await;
         }
         // An immediate transaction: another process that migrates at the same time waits here, then finds nothing to do.
@@ -195,14 +196,15 @@ impl Schema for SqliteStore {
 
     async fn migration_statements(&self, options: MigrateOptions) -> Result<Vec<String>, Fault> {
         let mut session = self.read(None).await?;
-        if own_tables::are_wanted(self.names(), options)? {
-            let statements = self.own_table_statements(session.connection()).await?;
-            return session.commit().await.map(|()| statements);
+        let mut statements = if own_tables::are_wanted(self.names(), options)? {
+            self.own_table_statements(session.connection()).await?
+        } else {
+            self.planned_statements(session.connection(), &options).await?
+        };
+        if statements.is_empty() {
+            statements = self.shared_table_statements(session.connection()).await?;
         }
-        let actual = self.read_schema(session.connection()).await.map_err(|error| classify(&error))?;
-        let plan = self.plan(session.connection(), &actual, &options).await?;
-        session.commit().await?;
-        Ok(statements_of(&plan).iter().map(|sql| self.names().render(sql, &[]).trim().to_owned()).collect())
+        session.commit().await.map(|()| statements)
     }
 
     async fn check(&self) -> Result<SchemaReport, Fault> {

@@ -33,19 +33,11 @@ pub(crate) const LEASE_END: &str =
 /// A worker whose reply was lost registers again with the same name and token.
 const REGISTER: &str = "
 UPDATE {worker} SET lease_expires_at = {lease_end} WHERE worker = ?1 AND token = ?2 AND lease_expires_at > SYSUTCDATETIME();
-INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash, lease_expires_at)
-SELECT ?1, ?2, ?4, ?5, ?6, {lease_end} WHERE NOT EXISTS (SELECT 1 FROM {worker} w WHERE w.worker = ?1);
+INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash, health, lease_expires_at)
+SELECT ?1, ?2, ?4, ?5, ?6, ?7, {lease_end} WHERE NOT EXISTS (SELECT 1 FROM {worker} w WHERE w.worker = ?1);
 DELETE w
   FROM {worker} w WITH (ROWLOCK, READPAST, READCOMMITTEDLOCK)
  WHERE w.lease_expires_at <= SYSUTCDATETIME() AND w.worker <> ?1 AND NOT EXISTS (SELECT 1 FROM {lane} l WHERE l.worker = w.worker)";
-
-/// Comes before [`REGISTER`], which then finds the row.
-const INSERT_WITH_HEALTH: &str = "
-INSERT INTO {worker} (worker, token, relay_uid, config, lane_hash, health, lease_expires_at)
-SELECT ?1, ?2, ?4, ?5, ?6, ?7, {lease_end} WHERE NOT EXISTS (SELECT 1 FROM {worker} w WHERE w.worker = ?1);";
-
-const HAS_HEALTH: &str =
-    "SELECT 1 FROM sys.columns c WHERE c.object_id = OBJECT_ID(N'{worker}') AND c.name = N'health'";
 
 const SET_HEALTH: &str = "
 UPDATE {worker} SET health = ?3 WHERE worker = ?1 AND token = ?2 AND lease_expires_at > SYSUTCDATETIME();
@@ -62,10 +54,6 @@ COMMIT TRANSACTION";
 
 /// Lanes first: a worker that one of them names is registered already.
 const SURVEY: &str = "
-SELECT l.lane, l.worker, l.term FROM {lane} l WHERE l.scope = ?1 ORDER BY l.lane;
-SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at, SYSUTCDATETIME() FROM {worker} w";
-
-const SURVEY_WITH_HEALTH: &str = "
 SELECT l.lane, l.worker, l.term FROM {lane} l WHERE l.scope = ?1 ORDER BY l.lane;
 SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at, SYSUTCDATETIME(), w.health FROM {worker} w";
 
@@ -128,16 +116,6 @@ fn lanes_of(rows: Vec<Row>) -> Result<LaneSet, Error> {
     rows.into_iter().map(|row| RowReader::of(row).next()).collect()
 }
 
-impl SqlServerStore {
-    async fn has_health(&self) -> Result<bool, Error> {
-        self.templates
-            .tables
-            .health_column
-            .exists(Box::pin(async { Ok(!self.db.rows(&self.sql(HAS_HEALTH), Args::new()).await?.is_empty()) }))
-            .await
-    }
-}
-
 #[async_trait]
 impl Lanes for SqlServerStore {
     fn lane_count(&self) -> u8 {
@@ -153,13 +131,9 @@ impl Lanes for SqlServerStore {
             .number(new.lease_ms)
             .text(new.relay_uid.as_str())
             .text(new.config.as_str())
-            .text(LANE_HASH);
-        let (statement, args) = if self.has_health().await? {
-            (self.templates.render(&[INSERT_WITH_HEALTH, REGISTER].concat()).into(), args.text(new.health.as_str()))
-        } else {
-            (self.sql(REGISTER), args)
-        };
-        match self.db.results(&statement, args).await {
+            .text(LANE_HASH)
+            .text(new.health.as_str());
+        match self.db.results(&self.sql(REGISTER), args).await {
             // Somebody registers with the same name right now.
             Err(error) if error.is_duplicate() => {}
             done => drop(done?),
@@ -173,9 +147,6 @@ impl Lanes for SqlServerStore {
     }
 
     async fn set_health(&self, fence: &Fence, health: &str) -> Result<(), Fault> {
-        if !self.has_health().await? {
-            return Ok(());
-        }
         self.db.results(&self.sql(SET_HEALTH), fence_args(fence).text(health)).await?;
         Ok(())
     }
@@ -185,9 +156,7 @@ impl Lanes for SqlServerStore {
     }
 
     async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        let has_health = self.has_health().await?;
-        let statement = self.sql(if has_health { SURVEY_WITH_HEALTH } else { SURVEY });
-        let mut results = self.db.results(&statement, Args::new().text(scope)).await?.into_iter();
+        let mut results = self.db.results(&self.sql(SURVEY), Args::new().text(scope)).await?.into_iter();
         let mut survey = LaneOwnership::default();
         for row in results.next().unwrap_or_default() {
             let mut cells = RowReader::of(row);
@@ -198,7 +167,7 @@ impl Lanes for SqlServerStore {
             let (worker, relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?, cells.next()?);
             let (Ticks(ends), Ticks(now)) = (cells.next()?, cells.next()?);
             let lease_left_ms = u64::try_from(us(ends - now) / 1_000).unwrap_or_default();
-            let health = if has_health { cells.next()? } else { None };
+            let health = cells.next()?;
             survey.workers.push(WorkerRow {
                 worker,
                 relay_uid,

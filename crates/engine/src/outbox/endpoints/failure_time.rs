@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use foldhash::HashMap;
 use queuebox_core::{
-    Class, Fault, Uuid,
+    Fault, Uuid,
     ports::endpoints::{Endpoints, FailingEndpoint, FailureTime},
 };
 
@@ -28,31 +28,16 @@ pub fn micros(time: Duration) -> i64 {
 }
 
 impl Directory {
-    /// `None` if the table has no columns for the counts. Then each worker counts in its memory.
-    pub(super) async fn stored_times(
-        &self,
-        tables: &dyn Endpoints,
-        destinations: &[&str],
-    ) -> Result<Option<FailureTimes>, Fault> {
-        if !self.unstored_times.lock().is_empty() {
-            return Ok(None);
-        }
-        match tables.failure_times(destinations).await {
-            Err(fault) if fault.class == Class::Misconfigured => Ok(None),
-            times => Ok(Some(times?.into_iter().collect())),
-        }
-    }
-
     /// Counts a new failure, and returns the new count. `only_message` is set if that
     /// message alone may be to blame.
     pub(super) async fn count_failure(
         &self,
         tables: &dyn Endpoints,
-        stored: Option<&FailureTimes>,
+        stored: &FailureTimes,
         record: &FailingEndpoint,
         only_message: Option<Uuid>,
     ) -> Result<FailureTime, Fault> {
-        let before = stored.unwrap_or(&self.unstored_times.lock()).get(&record.notice_id).copied().unwrap_or_default();
+        let before = stored.get(&record.notice_id).copied().unwrap_or_default();
         let gap_max =
             micros(self.destination().settings.schedule.max.max(GAP_MIN).min(self.settings.disable_after / GAPS_MIN));
         let (mut time, age_us) = (before, record.failing_for_us.max(0));
@@ -66,9 +51,7 @@ impl Directory {
                 time.counted_us += (age_us - until).min(gap_max);
             }
         }
-        if stored.is_none() {
-            self.unstored_times.lock().insert(record.notice_id, time);
-        } else if time != before {
+        if time != before {
             tables.set_failure_time(record, time).await?;
         }
         Ok(time)

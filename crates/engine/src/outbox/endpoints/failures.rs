@@ -180,7 +180,8 @@ impl Directory {
         let is_our_fault = self.common_failure().is_some();
         records.retain(|record| !record.is_announced);
         // Only a new failure disables an endpoint, because one without messages may have recovered.
-        let (times, mut reasons) = (self.stored_times(tables, failed).await?, HashMap::default());
+        let times = tables.failure_times(failed).await?.into_iter().collect();
+        let mut reasons = HashMap::default();
         let notices = self.notice_states(tables, &records).await?;
         for record in &records {
             let Some(failures) = failures_of(&record.destination).filter(|it| it.url_digest == record.url_digest)
@@ -198,7 +199,7 @@ impl Directory {
                 reasons.insert(record.notice_id, ("gone", error));
                 continue;
             }
-            let time = self.count_failure(tables, times.as_ref(), record, failures.only_message).await?;
+            let time = self.count_failure(tables, &times, record, failures.only_message).await?;
             // One new failure after a quiet time does not show that the endpoint has kept failing.
             let was_counting =
                 time.counted_us > 0 || time.counted_until_us.is_some_and(|us| us < record.failing_for_us);
@@ -264,8 +265,6 @@ impl Directory {
         for part in records.chunks(LIST_MAX) {
             self.act_on(&*tables, part.to_vec(), &HashMap::default()).await?;
         }
-        let current: HashSet<Uuid> = records.iter().map(|record| record.notice_id).collect();
-        self.unstored_times.lock().retain(|id, _| current.contains(id));
         Ok(())
     }
 

@@ -78,7 +78,6 @@ pub struct Directory {
     reports: Mutex<reports::Reports>,
     network: network::Network,
     majority: Mutex<majority::Majority>,
-    unstored_times: Mutex<failure_time::FailureTimes>,
     results: Mutex<BTreeMap<String, failures::Results>>,
 }
 
@@ -130,7 +129,6 @@ impl Directories {
                 reports: Mutex::default(),
                 network: Default::default(),
                 majority: Mutex::default(),
-                unstored_times: Mutex::default(),
                 results: Mutex::default(),
             };
             // A counter that begins at zero lets `increase()` see its first event.

@@ -13,7 +13,7 @@ use queuebox_core::{
 use queuebox_sql::{
     Condition, Found, Names, Plan,
     migrations::{LOCK_PAUSES, unreadable_history},
-    own_tables, plan,
+    own_tables, plan, shared_tables,
     template::one_line,
 };
 
@@ -97,8 +97,11 @@ impl MysqlStore {
         }
         let mut conn = self.migrators_lock().await?;
         let needs_lease = self.needs_cluster_lock().await?
-            && (has_own_names || !self.plan(options).await.is_ok_and(|plan| plan.steps.is_empty()));
+            && (has_own_names || !self.statements_to_migrate(options).await.is_ok_and(|all| all.is_empty()));
         let migration = Box::pin(async {
+            for statement in self.shared_table_statements().await? {
+                run_patiently(&mut conn, &statement).await?;
+            }
             if has_own_names {
                 return self.create_own_tables(&mut conn).await;
             }
@@ -156,9 +159,17 @@ impl MysqlStore {
     pub(super) async fn statements_to_migrate(&self, options: MigrateOptions) -> Result<Vec<String>, Error> {
         let has_own_names = own_tables::are_wanted(&self.names, options)?;
         self.prepare().await?;
-        if has_own_names {
-            return self.own_table_statements().await;
-        }
+        let statements =
+            if has_own_names { self.own_table_statements().await? } else { self.planned_statements(options).await? };
+        if statements.is_empty() { self.shared_table_statements().await } else { Ok(statements) }
+    }
+
+    async fn shared_table_statements(&self) -> Result<Vec<String>, Error> {
+        let templates = shared_tables::updates(&CATALOG, &self.read_schema().await?, &self.names);
+        self.render_migration(&Vec::from_iter(templates.into_iter().map(str::to_owned))).await
+    }
+
+    async fn planned_statements(&self, options: MigrateOptions) -> Result<Vec<String>, Error> {
         let plan = self.plan(options).await?;
         let mut templates = plan.statements(HISTORY_TABLE);
         if plan.from.is_none() || templates.is_empty() {

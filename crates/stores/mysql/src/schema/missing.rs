@@ -4,7 +4,7 @@ use queuebox_sql::{
     Dialect, Names,
     schema::{OR_HIDDEN, Tables},
     tables::{
-        Column as ListedColumn, INBOX, Index, OUTBOX, PAUSE, Role, Table, Unique,
+        Column as ListedColumn, INBOX, Index, OUTBOX, Role, Table, Unique,
         changes::{Change, Inspection, compare},
         for_server,
     },
@@ -41,10 +41,10 @@ impl MysqlStore {
         Ok(actual.demand_complete(&self.names, &place, &statements)?)
     }
 
-    /// Lists the changes without which workers cannot run. On MySQL, they need the table of pauses too.
+    /// Lists the changes without which workers cannot run.
     pub(super) fn required_changes(&self, actual: &ActualSchema) -> Vec<Change> {
         let mut changes = compare(actual, &self.names);
-        changes.retain(|change| change.is_required() || change.creates(&PAUSE));
+        changes.retain(|change| change.is_required());
         changes
     }
 

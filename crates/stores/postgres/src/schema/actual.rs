@@ -21,8 +21,8 @@ SELECT t.name, a.attname::text, coalesce(c.collisdeterministic, TRUE), y.oid::re
        pg_get_expr(d.adbin, d.adrelid), y.typcategory::text, p.provolatile = 'i', a.attidentity <> '',
        CASE WHEN y.typname IN ('varchar', 'bpchar') THEN nullif(greatest(a.atttypmod, own.typtypmod), -1) - 4 END
   FROM (VALUES ('outbox', to_regclass('{outbox}')), ('inbox', to_regclass('{inbox}')), ('worker', to_regclass('{worker}')),
-               ('lane', to_regclass('{lane}')), ('pause', to_regclass('{pause}')), ('history', to_regclass('{history}')),
-               ('classic', to_regclass('{schema}flyway_schema_history'))) AS t(name, oid)
+               ('lane', to_regclass('{lane}')), ('pause', to_regclass('{pause}')), ('endpoint', to_regclass('{endpoint}')),
+               ('history', to_regclass('{history}')), ('classic', to_regclass('{schema}flyway_schema_history'))) AS t(name, oid)
   JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum > 0 AND NOT a.attisdropped
   JOIN pg_type own ON own.oid = a.atttypid
   JOIN pg_type y ON y.oid = coalesce(nullif(own.typbasetype, 0), own.oid)

@@ -71,10 +71,8 @@ impl PostgresStore {
         let mut rights = vec![format!("USAGE ON SCHEMA \"{}\"", names.schema().unwrap_or("public"))];
         match purpose {
             Purpose::Worker => {
-                let pause = if self.tables.get().layout.has_pause_table { ", {pause}" } else { "" };
-                rights.push(format!(
-                    "SELECT, INSERT, UPDATE, DELETE ON {{outbox}}, {{inbox}}, {{worker}}, {{lane}}{pause}"
-                ));
+                rights
+                    .push("SELECT, INSERT, UPDATE, DELETE ON {outbox}, {inbox}, {worker}, {lane}, {pause}".to_owned());
                 // A worker raises a counter that is behind.
                 rights.extend(on_sequence("USAGE, SELECT, UPDATE"));
                 rights.extend(has_history.then(|| "SELECT ON {history}".to_owned()));

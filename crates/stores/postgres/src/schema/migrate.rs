@@ -13,7 +13,7 @@ use queuebox_core::{
 use queuebox_sql::{
     Migration, Names, Plan, Step, anonymous,
     migrations::{LOCK_PAUSES, accepting_shared_tables, unreadable_history},
-    own_tables,
+    own_tables, shared_tables,
     template::one_line,
 };
 
@@ -106,11 +106,15 @@ impl PostgresStore {
         self.db.mode().await?;
         let names = self.resolved_names().await?;
         let mut lock = self.migrators_lock(&names).await?;
-        let done = if has_own_names {
-            self.create_own_tables(&names).await
-        } else {
-            self.migrate_locked(&names, options).await
+        let migration = async {
+            self.update_shared_tables(&names).await?;
+            if has_own_names {
+                self.create_own_tables(&names).await
+            } else {
+                self.migrate_locked(&names, options).await
+            }
         };
+        let done = migration.await;
         lock.rollback().await;
         done
     }
@@ -178,14 +182,23 @@ impl PostgresStore {
     pub(super) async fn statements_to_migrate(&self, options: MigrateOptions) -> Result<Vec<String>, Error> {
         let has_own_names = own_tables::are_wanted(&self.names, options)?;
         let names = self.resolved_names().await?;
-        if has_own_names {
-            return self.own_table_statements(&names).await;
+        let statements = if has_own_names {
+            self.own_table_statements(&names).await?
+        } else {
+            self.planned_statements(&names, options).await?
+        };
+        if !statements.is_empty() {
+            return Ok(statements);
         }
-        let (plan, closing) = self.plan(&names, options).await?;
+        Ok(self.shared_table_statements(&names).await?.into_iter().map(stepping_back).collect())
+    }
+
+    async fn planned_statements(&self, names: &Names, options: MigrateOptions) -> Result<Vec<String>, Error> {
+        let (plan, closing) = self.plan(names, options).await?;
         let mut statements = Vec::new();
         for template in plan.statements(HISTORY_TABLE) {
-            let sql = printed(&names, &template);
-            match self.for_partitions(&names, &sql).await? {
+            let sql = printed(names, &template);
+            match self.for_partitions(names, &sql).await? {
                 Some(Replacement { builds, locking }) => {
                     statements.extend(builds.into_iter().map(|(_, sql)| sql).chain([locking]))
                 }
@@ -194,6 +207,30 @@ impl PostgresStore {
         }
         statements.extend(closing);
         Ok(if plan.from.is_some() { statements.into_iter().map(stepping_back).collect() } else { statements })
+    }
+
+    async fn shared_table_statements(&self, names: &Names) -> Result<Vec<String>, Error> {
+        let actual = self.read_schema(names).await?;
+        let templates = shared_tables::updates(&CATALOG, &actual, names);
+        let closing = anonymous::closing_own(|table| !actual.has(table)).filter(|_| !templates.is_empty());
+        Ok(templates.into_iter().chain(closing.as_deref()).map(|sql| printed(names, sql)).collect())
+    }
+
+    async fn update_shared_tables(&self, names: &Names) -> Result<(), Error> {
+        let statements = self.shared_table_statements(names).await?;
+        if statements.is_empty() {
+            return Ok(());
+        }
+        // The statements of one text are one transaction.
+        let script = format!("{LOCK_TIMEOUT};\n{}", statements.join(";\n"));
+        let mut pauses = LOCK_PAUSES;
+        loop {
+            match self.db.conn().await?.batch(&script).await {
+                Err(error) if is_in_use(&error) => {}
+                done => return done,
+            }
+            tokio::time::sleep(pauses.pause()).await;
+        }
     }
 
     /// The outbox gets a counter of its own, so that it can be dropped without the other outboxes of the schema.
@@ -243,7 +280,7 @@ impl PostgresStore {
         let mut pauses = LOCK_PAUSES;
         loop {
             match self.run(names, file, closing).await {
-                Err(error) if matches!(error.code().as_deref(), Some("55P03" | "40P01")) => {
+                Err(error) if is_in_use(&error) => {
                     tracing::debug!(version = file.version, "a table is in use, retrying the migration");
                     tokio::time::sleep(pauses.pause()).await;
                 }
@@ -331,6 +368,11 @@ impl PostgresStore {
         }
         built
     }
+}
+
+/// Whether a statement has given up because another session uses its table.
+fn is_in_use(error: &Error) -> bool {
+    matches!(error.code().as_deref(), Some("55P03" | "40P01"))
 }
 
 fn record(version: u32, name: &str, checksum: &str, min_reader: u32) -> Args {

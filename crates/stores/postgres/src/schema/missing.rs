@@ -79,15 +79,14 @@ impl PostgresStore {
         Ok(actual.demand_complete(&self.names, &place, &self.rendered(actual, &statements))?)
     }
 
-    /// Lists the changes without which workers cannot run. A script that creates a table creates all missing ones.
+    /// Lists the changes without which workers cannot run.
     ///
     /// Fails if no statement could make the tables usable.
     pub(super) fn required_changes(&self, actual: &ActualSchema) -> Result<Vec<Change>, Error> {
         self.demand_mapped_time(actual)?;
         actual.demand_types(&self.names)?;
         let mut changes = compare(actual, &self.names);
-        let lacks_table = changes.iter().any(|change| creates_table(change) && change.is_required());
-        changes.retain(|change| change.is_required() || (lacks_table && creates_table(change)));
+        changes.retain(|change| change.is_required());
         let is_for_inbox = |change: &Change| matches!(change, Change::AddUnique(table, _) if table.key == "inbox");
         if actual.is_partitioned("inbox") && changes.iter().any(is_for_inbox) {
             let detail = format!(

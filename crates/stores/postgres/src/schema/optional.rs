@@ -3,7 +3,6 @@
 use queuebox_sql::{
     schema::Note,
     tables::{
-        PAUSE,
         changes::{Change, compare},
         outbox::KEY,
     },
@@ -21,10 +20,6 @@ impl PostgresStore {
             changes.iter().filter(is_wanted).flat_map(|change| self.statements(actual, *change)).collect()
         };
         let parts = [
-            (
-                "destinations cannot be paused: the table queuebox_pause is missing",
-                statements_for(|change| change.creates(&PAUSE)),
-            ),
             (
                 "a large backlog is delivered slowly: the outbox has no index of keys with COLLATE \"C\"",
                 statements_for(|change| matches!(change, Change::AddIndex(_, index) if index.name == KEY.name)),

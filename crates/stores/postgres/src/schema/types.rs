@@ -81,7 +81,6 @@ impl PostgresStore {
             headers_type: unless_text("headers"),
             merges_keys: self.merges_keys(actual),
             has_attempts_default: column("max_attempts").is_some_and(|column| column.default.is_some()),
-            has_pause_table: actual.has("pause"),
             ..Layout::default()
         }
     }

@@ -105,7 +105,7 @@ async fn renamed_tables_work_and_exclude_migrations() {
     let names = renamed();
     make_renamed(&h, &names).await;
     let store = PostgresStore::open(PostgresConfig { names, ..h.config() }).unwrap();
-    let fault = store.migrate(MigrateOptions::default()).await.unwrap_err();
+    let fault = store.migrate(MigrateOptions { baseline: Some(14), ..MigrateOptions::default() }).await.unwrap_err();
     assert_eq!(fault.class, Class::Misconfigured);
     for key in
         ["outboxTableName", "inboxTableName", "columnMapping.outbox.scheduledAt", "columnMapping.inbox.idempotencyKey"]

@@ -57,14 +57,8 @@ const SET_TIME: &str = "counted_until_us = NULLIF({?}, -1), counted_us = {?}, fi
 const RESTART: &str =
     "url_digest = {?}, failing_since = {now}, first_message = NULL, counted_until_us = NULL, counted_us = NULL";
 
-const ADD_TIMES: &str = "run \"queuebox migrate\", or add these columns to queuebox_endpoint: \
-                         first_message VARCHAR(36), counted_until_us BIGINT, counted_us BIGINT";
-
 const NOTICES: &str = "
 SELECT {readable notice_id}, notice_stage, {readable last_failure} FROM {endpoint} WHERE scope = '{outbox_name}' AND ";
-
-const ADD_NOTICES: &str = "run \"queuebox migrate\", or add these columns to queuebox_endpoint: \
-                           notice_stage BIGINT, last_failure VARCHAR(1000)";
 
 const LOG: &str = "
 SELECT {o.id}, {readable {o.destination}}, {readable {o.failed_attempts}} FROM {outbox} {unlocked}
@@ -179,11 +173,6 @@ impl<P: Portable> EndpointTables<'_, P> {
             Dialect::Mysql | Dialect::SqlServer => Self::with_list(statement, column, texts(values)),
         }
     }
-}
-
-/// Says how to add the columns that a statement has missed.
-fn with_cure(fault: Fault, cure: &str) -> Fault {
-    if fault.class == Class::Misconfigured { Fault { detail: format!("{fault}; {cure}"), ..fault } } else { fault }
 }
 
 /// Another worker may insert the same row at the same time.
@@ -302,7 +291,7 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
 
     async fn failure_times(&self, destinations: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault> {
         let statement = Self::with_list(Self::statement(TIMES, Vec::new()), "destination", texts(destinations));
-        self.0.rows(FailureTimes, statement).await.map_err(|fault| with_cure(fault, ADD_TIMES))
+        self.0.rows(FailureTimes, statement).await
     }
 
     async fn set_failure_time(&self, failing: &FailingEndpoint, time: FailureTime) -> Result<(), Fault> {
@@ -313,7 +302,7 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
 
     async fn notice_states(&self, destinations: &[&str]) -> Result<Vec<(Uuid, NoticeState)>, Fault> {
         let statement = Self::with_list(Self::statement(NOTICES, Vec::new()), "destination", texts(destinations));
-        self.0.rows(NoticeStates, statement).await.map_err(|fault| with_cure(fault, ADD_NOTICES))
+        self.0.rows(NoticeStates, statement).await
     }
 
     async fn set_last_failure(&self, failing: &FailingEndpoint, attempt: &FailedAttempt) -> Result<(), Fault> {

@@ -1,6 +1,8 @@
 //! Compares a database with the list. A store prints the result in its own SQL.
 
-use super::{Column, Index, LANE, OF_MESSAGES, OUTBOX, PAUSE, Role, Table, Unique, WORKER, outbox::MAX_ATTEMPTS};
+use super::{
+    Column, ENDPOINT, Index, LANE, OF_MESSAGES, OUTBOX, PAUSE, Role, Table, Unique, WORKER, outbox::MAX_ATTEMPTS,
+};
 use crate::{Dialect, Names, schema::Tables};
 
 /// One thing that a database lacks.
@@ -38,13 +40,11 @@ impl Change {
     /// Whether workers refuse to start until the change is made.
     pub fn is_required(self) -> bool {
         match self {
-            Self::CreateTable(table) => table.is_required,
-            Self::AddColumn(table, column) => {
-                let is_needed =
-                    matches!(column.role, Role::Required | Role::IfMapped | Role::Helper { is_required: true });
-                is_needed && table.holds_messages()
+            Self::AddColumn(table, column) if table.holds_messages() => {
+                matches!(column.role, Role::Required | Role::IfMapped | Role::Helper { is_required: true })
             }
-            Self::AllowNull(..) | Self::AddUnique(..) => true,
+            Self::AddColumn(table, column) => column.since > table.since,
+            Self::CreateTable(_) | Self::AllowNull(..) | Self::AddUnique(..) => true,
             Self::AddIndex(..) => false,
         }
     }
@@ -72,7 +72,7 @@ pub trait Inspection {
 
 /// Lists all that a database lacks of the newest version, in an order in which the changes can be made.
 ///
-/// The table of endpoints is left out, because `queuebox generate endpoints` prints it for the Relays that need it.
+/// A missing table of endpoints is left out, because `queuebox generate endpoints` prints it for the Relays that need it.
 pub fn compare<I: Inspection>(found: &I, names: &Names) -> Vec<Change> {
     let tables = found.tables();
     let existing = OF_MESSAGES.into_iter().filter(|table| tables.has(table.key));
@@ -94,6 +94,7 @@ pub fn compare<I: Inspection>(found: &I, names: &Names) -> Vec<Change> {
         }
         changes.extend(missing_columns(found, names, table));
     }
+    changes.extend(missing_columns(found, names, &ENDPOINT));
     for table in existing {
         let wanted = table.indexes.iter().filter(|index| index.since(I::DIALECT).is_some());
         let missing = wanted.filter(|index| !found.has_index(names, table, index));
@@ -180,12 +181,18 @@ mod tests {
     }
 
     #[test]
-    fn workers_need_nothing_that_came_after_the_base_version() {
+    fn of_what_came_after_the_base_version_workers_need_only_the_shared_tables() {
         let changes = changes(&database(14, &[]));
-        assert!(changes.iter().all(|change| !change.ends_with('!')), "{changes:?}");
-        for expected in ["outbox first_due_at", "worker health", "outbox idx_outbox_dead_created"] {
+        assert_eq!(Vec::from_iter(changes.iter().filter(|change| change.ends_with('!'))), ["worker health!"]);
+        for expected in ["outbox first_due_at", "outbox idx_outbox_dead_created"] {
             assert!(changes.iter().any(|change| change == expected), "{changes:?}");
         }
+    }
+
+    #[test]
+    fn a_table_of_endpoints_needs_all_its_columns() {
+        assert_eq!(changes(&database(19, &[])), ["endpoint notice_stage!", "endpoint last_failure!"]);
+        assert_eq!(changes(&database(u32::MAX, &["queuebox_endpoint"])), [""; 0]);
     }
 
     #[test]
@@ -200,7 +207,7 @@ mod tests {
                 "outbox later_at!",
                 "outbox null!",
                 "outbox uq_outbox_id!",
-                "pause table"
+                "pause table!"
             ]
         );
     }

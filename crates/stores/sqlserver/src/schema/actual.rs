@@ -27,8 +27,8 @@ use crate::{
 
 /// The tables by the names that the look has for them.
 pub(crate) const TABLES: &str = "(VALUES (N'outbox', OBJECT_ID(N'{outbox}')), (N'inbox', OBJECT_ID(N'{inbox}')), (N'worker', OBJECT_ID(N'{worker}')),
-               (N'lane', OBJECT_ID(N'{lane}')), (N'pause', OBJECT_ID(N'{pause}')), (N'history', OBJECT_ID(N'{history}')),
-               (N'classic', OBJECT_ID(N'{schema}flyway_schema_history'))) t(name, id)";
+               (N'lane', OBJECT_ID(N'{lane}')), (N'pause', OBJECT_ID(N'{pause}')), (N'endpoint', OBJECT_ID(N'{endpoint}')),
+               (N'history', OBJECT_ID(N'{history}')), (N'classic', OBJECT_ID(N'{schema}flyway_schema_history'))) t(name, id)";
 
 /// Editions 3, 5 and 8 build indexes online: Enterprise and the two of the cloud service.
 const SERVER: &str = "

@@ -6,7 +6,7 @@ use queuebox_core::ports::schema::{MigrateOptions, Migrated};
 use queuebox_sql::{
     Migration, Names, Plan, Step,
     migrations::{LOCK_PAUSES, accepting_shared_tables, unreadable_history},
-    own_tables,
+    own_tables, shared_tables,
     tables::{INBOX, OUTBOX},
 };
 
@@ -119,7 +119,11 @@ impl SqlServerStore {
         let has_own_names = own_tables::are_wanted(&self.names, options)?;
         self.prepare().await?;
         let lock = self.migrators_lock().await?;
-        let done = if has_own_names { self.create_own_tables().await } else { self.migrate_locked(options).await };
+        let migration = async {
+            self.update_shared_tables().await?;
+            if has_own_names { self.create_own_tables().await } else { self.migrate_locked(options).await }
+        };
+        let done = migration.await;
         lock.close();
         done
     }
@@ -159,9 +163,27 @@ impl SqlServerStore {
     pub(super) async fn statements_to_migrate(&self, options: MigrateOptions) -> Result<Vec<String>, Error> {
         let has_own_names = own_tables::are_wanted(&self.names, options)?;
         self.prepare().await?;
-        if has_own_names {
-            return self.own_table_statements().await;
+        let statements =
+            if has_own_names { self.own_table_statements().await? } else { self.planned_statements(options).await? };
+        if !statements.is_empty() {
+            return Ok(statements);
         }
+        Ok(self.shared_table_statements().await?.iter().map(|sql| stepping_back(sql)).collect())
+    }
+
+    async fn shared_table_statements(&self) -> Result<Vec<String>, Error> {
+        let templates = shared_tables::updates(&CATALOG, &self.read_schema().await?, &self.names);
+        Ok(templates.into_iter().map(|sql| printed(&self.templates, sql)).collect())
+    }
+
+    async fn update_shared_tables(&self) -> Result<(), Error> {
+        for statement in self.shared_table_statements().await? {
+            self.run_patiently(&CATALOG.fresh, &[&statement], false).await?;
+        }
+        Ok(())
+    }
+
+    async fn planned_statements(&self, options: MigrateOptions) -> Result<Vec<String>, Error> {
         let (plan, has_history) = self.plan(options).await?;
         let mut statements = plan.statements(HISTORY_TABLE);
         if has_history {

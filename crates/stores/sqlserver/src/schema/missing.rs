@@ -4,7 +4,7 @@ use queuebox_sql::{
     Dialect, Names,
     schema::{OR_HIDDEN, Tables},
     tables::{
-        Index, OUTBOX, PAUSE, Table,
+        Index, OUTBOX, Table,
         changes::{Change, Inspection, compare},
     },
 };
@@ -55,14 +55,13 @@ impl SqlServerStore {
         Ok(version)
     }
 
-    /// Lists the changes without which workers cannot run. If there are any, the table of pauses is among them too.
+    /// Lists the changes without which workers cannot run.
     ///
     /// Fails if a column has a type that workers cannot use.
     pub(super) fn required_changes(&self, actual: &ActualSchema) -> Result<Vec<Change>, Error> {
         actual.demand_types(&self.names)?;
         let mut changes = compare(actual, &self.names);
-        let lacks_something = changes.iter().any(|change| change.is_required());
-        changes.retain(|change| change.is_required() || (lacks_something && change.creates(&PAUSE)));
+        changes.retain(|change| change.is_required());
         Ok(changes)
     }
 

@@ -18,7 +18,7 @@ use queuebox_sql::{
     refresh::Refresh as _,
     schema::{Note, report},
     steps,
-    tables::{PAUSE, changes::Change, outbox::DEAD_KEY},
+    tables::{changes::Change, outbox::DEAD_KEY},
 };
 
 pub(crate) use self::actual::{ActualSchema, Server};
@@ -107,14 +107,6 @@ impl SqlServerStore {
             notes.push((
                 format!("these indexes are missing, so a large table is slow: {}", names.join(", ")),
                 Some(format!("create them with:\n{script}")),
-            ));
-        }
-        if !actual.has("pause") {
-            let note =
-                "destinations cannot be paused: the table queuebox_pause is missing, or this user has no rights on it";
-            notes.push((
-                note.to_owned(),
-                Some(format!("create it with:\n{}", self.script([Change::CreateTable(&PAUSE)]))),
             ));
         }
         if self.has_identity(actual) {
@@ -220,8 +212,7 @@ impl Schema for SqlServerStore {
         };
         let role = role.replace(']', "]]");
         // Tables that were made manually work without these.
-        let optional: &[&str] =
-            if self.names.renamed().is_empty() { &[] } else { &["{pause}", "{sequence}", "{history}"] };
+        let optional: &[&str] = if self.names.renamed().is_empty() { &[] } else { &["{sequence}", "{history}"] };
         let grant = |right: &&str| {
             let object = optional.iter().find(|object| right.ends_with(**object));
             let condition = object.map(|object| format!("IF OBJECT_ID(N'{object}') IS NOT NULL ")).unwrap_or_default();

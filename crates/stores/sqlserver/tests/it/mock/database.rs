@@ -28,7 +28,8 @@ impl Database {
         };
         let outbox = OUTBOX_COLUMNS.map(|column| ("outbox", column));
         let inbox = INBOX_COLUMNS.map(|column| ("inbox", column));
-        let own = [("worker", "token"), ("lane", "term"), ("pause", "paused"), ("history", "version")];
+        let own =
+            [("worker", "token"), ("worker", "health"), ("lane", "term"), ("pause", "paused"), ("history", "version")];
         let columns = outbox.into_iter().chain(inbox).chain(own);
         Self {
             level: 160,

@@ -8,7 +8,6 @@ use queuebox_core::{
         blocker::{Blocker, Waiter},
         endpoints::EndpointTable,
         history::{Direction, HistoryCursor, HistoryFilter},
-        pauses::Pauses,
         schema::{Level, MigrateOptions, Purpose, Schema, Takeover},
     },
     tables::newest_version,
@@ -205,13 +204,14 @@ async fn a_policy_and_a_second_outbox_are_named_and_the_sequence_is_raised() {
 }
 
 #[tokio::test]
-async fn without_its_table_nothing_is_paused() {
-    let (_, store) = Database::version_14().without(&["pause"]).open(renamed);
-    let notes = store.check().await.unwrap().notes;
-    assert!(notes.iter().any(|note| note.contains("CREATE TABLE [dbo].[queuebox_pause]")), "{notes:?}");
-    assert!(store.pauses().await.unwrap().is_empty());
-    assert!(!store.set_paused("d", false, "me").await.unwrap());
-    assert!(store.set_paused("d", true, "me").await.unwrap_err().detail.contains("queuebox_pause"));
+async fn missing_shared_tables_are_refused_with_their_statements() {
+    for (lacking, statement) in
+        [("pause", "CREATE TABLE [dbo].[queuebox_pause]"), ("health", "ALTER TABLE [dbo].[queuebox_worker] ADD health")]
+    {
+        let (_, store) = Database::version_14().without(&[lacking]).open(renamed);
+        let refusal = store.check().await.unwrap_err().detail;
+        assert!(refusal.contains(statement), "{refusal}");
+    }
 }
 
 #[tokio::test]
