@@ -77,7 +77,7 @@ impl Waiting {
         };
         let failing = (kind != CauseKind::RolloutBlocked).then(|| self.why.clone());
         let other_tables = self.obstacle == Obstacle::OtherTables;
-        let login_refused = Some(self.obstacle == Obstacle::RefusedLogin);
+        let login_refused = self.obstacle == Obstacle::RefusedLogin;
         WorkerStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             causes: vec![cause],

@@ -60,7 +60,7 @@ pub(crate) async fn status(
             failing: failing.map(|cause| cause.why.clone()),
             failing_for_seconds: failing.and_then(Cause::lasted).map_or(0.0, rounded),
             other_tables: false,
-            login_refused: Some(fault.is_some_and(|fault| fault.code == FaultCode::Login)),
+            login_refused: fault.is_some_and(|fault| fault.code == FaultCode::Login),
             missing: missing_of(&missing, Kind::Relay, &relay.name),
         },
         no_route_per_minute: signed(state.dispatcher.no_route_per_minute),
@@ -203,7 +203,7 @@ fn destinations(
             },
             limited_by: found.and_then(|found| found.limited_by).map(|limit| limit.field().to_owned()),
             window: found.map(|found| crate::flow::window(&found.flow)).unwrap_or_default(),
-            recent: Some(parts.rates.recent(&destination.name, &parts.metrics)),
+            recent: parts.rates.recent(&destination.name, &parts.metrics),
             unproven,
             delivered_before,
         }

@@ -176,7 +176,7 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
     let prepared = Prepared { loaded, parts, database };
     let left_workers = tables.and_then(|it| it.left_workers);
     let worker = match others {
-        Some(others) => Some(rollout::prove(&prepared, &others, left_workers, &ports.startup, signals).await?),
+        Some(_) => Some(rollout::prove(&prepared, left_workers, &ports.startup, signals).await?),
         None => None,
     };
     if follows_secret {
@@ -294,11 +294,7 @@ impl Server {
         let worker = started.unwrap_or_else(|| prepared.start_worker(false, Vec::new()));
         let address = AddressWatch::new(&prepared);
         let Prepared { loaded, parts, database } = prepared;
-        let checks = if loaded.waits_for_secrets {
-            parts.checks.clone().router().merge(rollout::moving::router(&loaded, worker.watch()))
-        } else {
-            axum::Router::new()
-        };
+        let record = loaded.waits_for_secrets.then(|| rollout::moving::router(&loaded, worker.watch()));
         let Loaded { relay, secrets, references, version, .. } = loaded;
         let Parts { mut sources, socket, admin_auth, metrics, traces, .. } = parts;
         let listener = ports.open_data(socket)?;
@@ -354,7 +350,7 @@ impl Server {
             console,
         });
         ready.send_replace(Readiness::Ready);
-        ports.startup.open(router.merge(checks));
+        ports.startup.open(router.merge(record.unwrap_or_default()));
         Ok(Self {
             working: Working { worker, migration, pollers: tasks, stop_polling, drain_timeout },
             serving: Serving { port, task, stop, ready, has_console, store, traces, drain_timeout },

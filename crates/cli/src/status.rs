@@ -257,7 +257,7 @@ fn overview(status: &WorkerStatus) -> String {
     text
 }
 
-/// One line for each Source. Workers of earlier releases report no arrivals.
+/// One line for each Source.
 fn arrivals(status: &WorkerStatus) -> String {
     let mut text = String::new();
     for source in status.sources.iter().filter(|source| !source.messages.is_empty()) {

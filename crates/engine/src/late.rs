@@ -73,8 +73,6 @@ pub enum Obstacle {
     PausedBatch,
     /// The worker is short of processor time.
     Processor,
-    /// A worker of an earlier release has put it into words.
-    Described { sentence: String },
     /// An obstacle of a later release.
     #[serde(other)]
     Unknown,

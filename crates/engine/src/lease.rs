@@ -129,7 +129,7 @@ pub struct HealthState {
     pub outdated_elsewhere: Option<String>,
     /// The late messages of the other workers.
     pub late_elsewhere: Vec<LateMessages>,
-    /// The attempts of the other workers since their start, by worker and Destination. Earlier releases report none.
+    /// The attempts of the other workers since their start, by worker and Destination.
     pub attempts_elsewhere: BTreeMap<String, BTreeMap<String, AttemptCounts>>,
     /// What has happened at the other workers' Sources, each with the name of its Source.
     pub sources_elsewhere: Vec<(String, SourceEvents)>,

@@ -66,7 +66,7 @@ async fn failing_database_explains_all_stalls() {
         state.lease.failing = Some(Fault::misconfigured(FaultCode::Login, "in any words"));
     })
     .await;
-    assert_eq!((kinds(&status), status.is_login_refused()), (vec![CauseKind::DatabaseFailing], true));
+    assert_eq!((kinds(&status), status.database.login_refused), (vec![CauseKind::DatabaseFailing], true));
 }
 
 #[tokio::test]

@@ -169,7 +169,6 @@ pub(crate) fn describe(obstacle: &Obstacle, relay: &Relay, destination: &Destina
             "a batch has failed, and is sent again after the receiver's Retry-After, or else after a second".to_owned()
         }
         Obstacle::Processor => "a worker uses all its processor time; raise its CPU limit, or add workers".to_owned(),
-        Obstacle::Described { sentence } => sentence.clone(),
         Obstacle::Unknown => return None,
     })
 }

@@ -10,8 +10,6 @@
 //! Ages are seconds.
 
 mod cause;
-mod comparison;
-mod earlier;
 mod flow;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -19,12 +17,11 @@ use std::{collections::BTreeMap, time::Duration};
 pub use queuebox_core::blame::Part;
 use serde::{Deserialize, Serialize};
 
+pub use self::cause::{Cause, CauseKind, NamedMessage};
 pub use self::flow::{GroupStatus, WindowStatus};
-pub use self::{
-    cause::{Cause, CauseKind, NamedMessage},
-    comparison::{CONFIRMED_AFTER, Comparison, Connector, Failure, RunningWorker},
-    earlier::mentions_refused_login,
-};
+
+/// A new worker that has done worse than the running ones for this long needs a user.
+pub const CONFIRMED_AFTER: Duration = Duration::from_secs(15);
 
 /// The whole response.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -46,7 +43,7 @@ pub struct WorkerStatus {
     pub workers: usize,
     /// Why this worker leaves the tables to another one, if it does.
     pub stand_by: Option<String>,
-    /// The other Relay that uses the tables, if that is why. Read it with [`Self::other_relay`].
+    /// The other Relay that uses the tables, if that is why.
     pub tables_owner: Option<TablesOwner>,
     /// The database.
     pub database: DatabaseStatus,
@@ -77,22 +74,6 @@ impl WorkerStatus {
     pub fn without_database(&self) -> Option<Duration> {
         let is_unregistered = self.readiness == Readiness::Ready && self.worker.is_none();
         self.database.failing_for().or(is_unregistered.then_some(Duration::ZERO))
-    }
-
-    /// The other Relay that this worker stands by for.
-    pub fn other_relay(&self) -> Option<TablesOwner> {
-        if self.has_kinds() { self.tables_owner.clone() } else { earlier::tables_owner(self.stand_by.as_deref()?) }
-    }
-
-    /// Whether the database refuses the user name or the password.
-    pub fn is_login_refused(&self) -> bool {
-        let mentioned = || self.database.failing.as_deref().is_some_and(mentions_refused_login);
-        self.database.login_refused.unwrap_or_else(mentioned)
-    }
-
-    /// Workers of earlier releases report causes as sentences only.
-    fn has_kinds(&self) -> bool {
-        self.causes.iter().any(|cause| cause.kind != CauseKind::Unknown)
     }
 }
 
@@ -160,8 +141,8 @@ pub struct DatabaseStatus {
     pub failing: Option<String>,
     /// Seconds since its last response, if it doesn't respond.
     pub failing_for_seconds: f64,
-    /// Whether it fails because of the login. Read it with [`WorkerStatus::is_login_refused`].
-    pub login_refused: Option<bool>,
+    /// Whether it fails because of the login.
+    pub login_refused: bool,
     /// The rollout is blocked because the running workers use other tables.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub other_tables: bool,
@@ -380,8 +361,8 @@ pub struct DestinationStatus {
     pub limited_by: Option<String>,
     /// How much it gets from this worker.
     pub window: WindowStatus,
-    /// Its attempts of the last ten minutes. Earlier releases don't report them.
-    pub recent: Option<RecentAttempts>,
+    /// Its attempts of the last ten minutes.
+    pub recent: RecentAttempts,
     /// No message has reached it since the rollout that started this worker.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unproven: bool,

@@ -1,14 +1,13 @@
 //! A new worker becomes ready only when it can do what the running workers do. Kubernetes keeps those until then.
 //!
 //! The [engine](queuebox_engine::worker::health) makes that comparison through the database. Workers call each other
-//! only where the database cannot tell: if they use other [`tables`], or keep no record there ([`unrecorded`]).
+//! only where the database cannot tell: if they use other [`tables`].
 
 pub(super) mod checks;
 pub(super) mod following;
 pub(super) mod moving;
 pub(super) mod others;
 pub(super) mod tables;
-mod unrecorded;
 
 use anyhow::anyhow;
 use queuebox_admin::StartupRouter;
@@ -18,7 +17,6 @@ use queuebox_engine::{
     worker::{Worker, health::Verdicts},
 };
 
-use self::others::OtherWorkers;
 use super::{Prepared, STOPPED_EARLY, address::AddressWatch};
 use crate::signals::Signals;
 
@@ -28,7 +26,6 @@ const COMPARING: &str = "it compares itself with the running workers";
 /// tables it leaves.
 pub(super) async fn prove(
     prepared: &Prepared,
-    others: &OtherWorkers,
     left_workers: Option<Vec<String>>,
     startup: &StartupRouter,
     signals: &mut Signals,
@@ -40,10 +37,6 @@ pub(super) async fn prove(
             change = address.changed() => anyhow::Error::new(change),
         }
     });
-    tokio::select! {
-        () = unrecorded::compare(prepared, others, left_workers.is_some(), startup) => {}
-        why = &mut stop => return Err(why),
-    }
     let worker = prepared.start_worker(true, left_workers.unwrap_or_default());
     let admitted = worker.admitted(|lease| match (&lease.health.admission, &lease.failing) {
         (Admission::Blocked(why), _) => startup.block_rollout(why, &lease.health.blamed),

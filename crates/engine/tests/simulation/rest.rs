@@ -125,7 +125,7 @@ async fn resting_worker_shares_its_lanes_with_one_that_joins() {
     sleep(Duration::from_millis(900)).await;
     assert!(idle.worker.state().lease.lanes.0 < 64);
     sleep(QUIET).await;
-    assert!(!idle.rests(), "a worker of an earlier release does not wake it");
+    assert!(!idle.rests(), "a worker whose record it cannot read may not wake it");
     idle.worker.abort();
 }
 

@@ -191,7 +191,8 @@ impl Reconciler {
     /// Relays in any namespace that own the tables of these workers.
     fn others(&self, observed: &Observed) -> BTreeMap<String, String> {
         let samples = observed.relays.iter().filter_map(|relay| observed.samples.get(relay.uid())).flatten();
-        let owners: Vec<String> = samples.filter_map(|sample| Some(sample.status.other_relay()?.uid)).collect();
+        let owners: Vec<String> =
+            samples.filter_map(|sample| Some(sample.status.tables_owner.as_ref()?.uid.clone())).collect();
         if owners.is_empty() {
             return BTreeMap::new();
         }

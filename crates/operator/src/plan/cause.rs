@@ -3,7 +3,7 @@
 use queuebox_api::{
     Problem, Reference,
     checked::{DatabaseLogin, DatabaseServer, Relay},
-    status::{WorkerStatus, mentions_refused_login},
+    status::WorkerStatus,
 };
 use serde_json::Value;
 
@@ -44,12 +44,18 @@ pub fn describe(problem: &Problem) -> String {
 /// What a worker reports about its database. If the login is refused, this names the Secret to check.
 pub fn of_status(status: &WorkerStatus, relay: Option<&Relay>) -> Option<String> {
     let said = status.database.failing.as_deref()?;
-    Some(refused_login(relay).filter(|_| status.is_login_refused()).unwrap_or_else(|| said.to_owned()))
+    Some(refused_login(relay).filter(|_| status.database.login_refused).unwrap_or_else(|| said.to_owned()))
 }
 
 /// The same for the last log line of a worker that has ended, which has no status any more.
 pub fn of_database(said: &str, relay: Option<&Relay>) -> String {
     refused_login(relay).filter(|_| mentions_refused_login(said)).unwrap_or_else(|| said.to_owned())
+}
+
+/// Whether the last log line of a worker is about its login. The second string is the worker's own advice, which is the
+/// same in every language of the server.
+pub fn mentions_refused_login(said: &str) -> bool {
+    ["password authentication failed", ".username or passwordFrom"].iter().any(|text| said.contains(text))
 }
 
 fn refused_login(relay: Option<&Relay>) -> Option<String> {

@@ -7,7 +7,7 @@ use k8s_openapi::{
     api::core::v1::{ContainerState, ContainerStateWaiting, ContainerStatus, Pod, PodStatus},
     apimachinery::pkg::apis::meta::v1::Time,
 };
-use queuebox_api::{checked::Relay, status::mentions_refused_login};
+use queuebox_api::checked::Relay;
 
 use super::{
     cause::{self, Cause},
@@ -155,7 +155,7 @@ fn crash(container: &ContainerStatus, relay: Option<&Relay>, now: Timestamp) -> 
         (false, true) => Cause::new(OUT_OF_MEMORY, format!("{OUT_OF_MEMORY}: {what}")),
         (false, false) => Cause::new(reason::ERROR, what),
     };
-    Some(Crash { cause, is_login_refused: mentions_refused_login(said), is_down })
+    Some(Crash { cause, is_login_refused: cause::mentions_refused_login(said), is_down })
 }
 
 fn cannot_start(container: &ContainerStatus) -> Option<String> {

@@ -164,7 +164,7 @@ fn set_aside(why: &str) -> Cause {
 }
 
 fn rank(view: &RelayView<'_>, turn: &Turn, unsettled_for: Duration, now: Timestamp) -> Rank {
-    let mut attempts = view.fresh(now).flat_map(|sample| &sample.status.destinations).filter_map(|it| it.recent);
+    let mut attempts = view.fresh(now).flat_map(|sample| &sample.status.destinations).map(|it| it.recent);
     let is_named = view.seen.label(CANARY_LABEL).is_some_and(|it| it != "false");
     if is_named && (!turn.is_held_back || is_held_alone(view.seen)) {
         Rank::Named

@@ -151,7 +151,7 @@ impl RelayView<'_> {
 
     /// Whether a worker waits for a login that the database accepts.
     pub fn is_login_refused_at_start(&self, now: Timestamp) -> bool {
-        self.fresh(now).any(|it| it.status.readiness == Readiness::Starting && it.status.is_login_refused())
+        self.fresh(now).any(|it| it.status.readiness == Readiness::Starting && it.status.database.login_refused)
     }
 
     /// The conditions of its current status.
@@ -176,7 +176,7 @@ impl RelayView<'_> {
         let mut statuses = self.fresh(now).map(|sample| &sample.status);
         let status = statuses.next().filter(|_| statuses.all(|it| it.stand_by.is_some()))?;
         let said = status.stand_by.as_deref()?;
-        let Some(owner) = status.other_relay() else { return Some(Cause::new(reason::TABLES_IN_USE, said)) };
+        let Some(owner) = status.tables_owner.clone() else { return Some(Cause::new(reason::TABLES_IN_USE, said)) };
         if let Some(relay) = relays.get(&owner.uid) {
             let message = format!("Relay {relay} already uses the tables of this database: give each Relay its own");
             return Some(Cause::new(reason::TABLES_IN_USE, message));

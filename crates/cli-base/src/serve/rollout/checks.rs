@@ -1,15 +1,12 @@
 //! Checks that a worker has the secrets of its Sources and Destinations, and can connect to their servers. No message
 //! is sent or taken. All workers make the same checks, so that their results can be compared.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use axum::{Json, Router, routing::get};
-use futures::future::join_all;
 use queuebox_api::{
     Kind, Secret, SecretResolver,
     checked::{Relay, UsedReference},
-    status::{self, Failure},
 };
 use queuebox_catalog::Catalog;
 use queuebox_core::{Fault, redact::redact};
@@ -17,17 +14,9 @@ use queuebox_engine::{
     config::RelayConfig,
     worker::health::{CHECK_MAX, ConnectionCheck, Connector},
 };
-use tokio::{
-    sync::Mutex,
-    time::{Instant, timeout},
-};
+use tokio::time::timeout;
 
 use crate::{management, manifests::Loaded};
-
-/// Where a running worker serves its result.
-pub(super) const PATH: &str = "/rollout/failures";
-/// The route needs no login, so a result serves all requests for this long.
-const KEPT_FOR: Duration = Duration::from_secs(1);
 
 pub struct Checks {
     relay: Arc<Relay>,
@@ -35,48 +24,13 @@ pub struct Checks {
     secrets: Arc<dyn SecretResolver>,
     references: Vec<UsedReference>,
     values: parking_lot::Mutex<Vec<Option<Secret>>>,
-    last: Mutex<Option<(Instant, Vec<Failure>)>>,
 }
 
 impl Checks {
     pub fn new(Loaded { relay, secrets, references, .. }: &Loaded, running: Arc<RelayConfig>) -> Self {
         let references = references.iter().filter(|used| used.is_needed()).cloned().collect();
         let (relay, secrets) = (relay.clone(), secrets.clone());
-        Self { relay, running, secrets, references, values: Default::default(), last: Mutex::default() }
-    }
-
-    pub fn router(self: Arc<Self>) -> Router {
-        // A task of its own closes its connections and keeps its result, even if the client goes away.
-        let respond = move || async move { Json(tokio::spawn(async move { self.failures().await }).await.ok()) };
-        Router::new().route(PATH, get(respond))
-    }
-
-    /// Checks all Sources and Destinations.
-    pub(super) async fn failures(&self) -> Vec<Failure> {
-        let mut last = self.last.lock().await;
-        if let Some((_, failures)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT_FOR) {
-            return failures.clone();
-        }
-        let mut connectors: Vec<Connector> = self.sources().into_iter().map(Connector::Source).collect();
-        for destination in self.relay.destinations.iter().filter(|it| !it.settings.paused) {
-            connectors.push(Connector::Destination(destination.name.clone()));
-        }
-        let results = join_all(connectors.into_iter().map(|connector| self.failure(connector))).await;
-        let failures: Vec<Failure> = results.into_iter().flatten().collect();
-        *last = Some((Instant::now(), failures.clone()));
-        failures
-    }
-
-    async fn failure(&self, connector: Connector) -> Option<Failure> {
-        let reason = match timeout(CHECK_MAX, self.check(&connector)).await {
-            Ok(checked) => checked.err()?,
-            Err(_) => format!("no connection within {}s", CHECK_MAX.as_secs()),
-        };
-        let connector = match connector {
-            Connector::Source(name) => status::Connector::Source(name),
-            Connector::Destination(name) => status::Connector::Destination(name),
-        };
-        Some(Failure { connector, reason })
+        Self { relay, running, secrets, references, values: Default::default() }
     }
 
     async fn connect_source(&self, name: &str) -> Result<(), Fault> {

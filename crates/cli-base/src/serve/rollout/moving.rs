@@ -1,10 +1,9 @@
 //! `database.movedFrom`: a new worker asks the running ones whether it names their database. They also send their
 //! records, which it cannot read from its own tables.
 
-use std::{collections::BTreeMap, net::SocketAddr};
+use std::net::SocketAddr;
 
 use axum::{Json, Router, routing::get};
-use queuebox_api::status::RunningWorker;
 use queuebox_engine::worker::WorkerView;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -45,14 +44,11 @@ pub fn router(Loaded { relay, secrets, .. }: &Loaded, worker: WorkerView) -> Rou
 pub async fn workers_on(
     name: &str,
     others: &OtherWorkers,
-    running: &BTreeMap<SocketAddr, RunningWorker>,
+    running: impl Iterator<Item = &SocketAddr>,
 ) -> Option<Vec<String>> {
     let mut records = Vec::new();
-    for (address, worker) in running {
-        let response = others.get(*address, PATH).await.and_then(|text| serde_json::from_str(&text).ok());
-        // Earlier releases lack the route.
-        let of_status = || Response { names: names(worker.status.database.address.as_deref()), record: String::new() };
-        let Response { names, record } = response.unwrap_or_else(of_status);
+    for address in running {
+        let Response { names, record } = serde_json::from_str(&others.get(*address, PATH).await?).ok()?;
         records.push(names.contains(&hash(name)).then_some(record)?);
     }
     Some(records)

@@ -62,15 +62,15 @@ impl<'a> TableCheck<'a> {
         }
         let mut working = self.others.running().await;
         let may_reconnect = !working.is_empty() && self.outage_at.is_some_and(|at| at.elapsed() < RECONNECT_MAX);
-        working.retain(|_, it| it.status.without_database().is_none());
+        working.retain(|_, it| it.without_database().is_none());
         let stands_by_here = |status: &WorkerStatus| {
             status.lanes.outbox == 0
                 && outbox.workers.iter().any(|it| it.live && Some(&it.worker) == status.worker.as_ref())
         };
         if !working.is_empty() {
-            self.has_differed = !working.values().all(|it| stands_by_here(&it.status));
+            self.has_differed = !working.values().all(stands_by_here);
             if let Some(name) = self.moved_from.as_ref().filter(|_| self.has_differed) {
-                self.left_workers = moving::workers_on(name, self.others, &working).await;
+                self.left_workers = moving::workers_on(name, self.others, working.keys()).await;
                 self.has_differed = self.left_workers.is_none();
             }
         }

@@ -22,7 +22,7 @@ pub struct RouteChange {
     steps: Arc<[Digest]>,
     /// The same together with its topics.
     routes: Arc<[Digest]>,
-    /// `None` until a running worker was seen. It is empty for workers of earlier releases with other routes.
+    /// `None` until a running worker was seen.
     before: Option<BTreeSet<Digest>>,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! > A lane that was checked in one term is checked in the next, if its new owner has the same routes.
 //!
-//! Each move of a lane raises its term by one. So a worker with other routes, or of an earlier release, leaves a gap.
+//! Each move of a lane raises its term by one. So a worker with other routes leaves a gap.
 
 use std::collections::BTreeMap;
 

@@ -219,12 +219,7 @@ impl HealthMonitor {
     fn assess(&mut self, survey: &LaneOwnership, name: &str, lane_count: u8, stored: Option<&Verdict>) {
         let now = Instant::now();
         self.clock += (now - std::mem::replace(&mut self.assessed_at, now)).min(SURVEY_AT_REST);
-        let lacked_column = self.peers.lacks_column;
-        self.peers.read(survey, name, &self.config, self.terms.routes.digest());
-        if self.peers.lacks_column && !lacked_column {
-            tracing::info!("a worker that cannot deliver keeps its lanes until queuebox_worker has the column health");
-            tracing::info!("an idle worker keeps its share of the limits until queuebox_worker has the column health");
-        }
+        self.peers.read(survey, name, &self.config);
         let is_stored = survey.workers.iter().any(|it| it.worker == name && it.health.as_ref() == Some(&self.text));
         let mut own =
             if self.own.is_stopping { self.own.clone() } else { self.decide(survey.lanes_of(name), stored, now) };
@@ -277,7 +272,7 @@ impl HealthMonitor {
     /// Whether this worker may wait to be woken by the other live ones, if there are any.
     pub fn is_settled(&self, survey: &LaneOwnership) -> bool {
         let others = survey.workers.iter().filter(|it| it.live).count().saturating_sub(1);
-        self.peers.all().filter(|it| it.wakes_others && it.is_settled() && self.own.is_settled()).count() == others
+        self.peers.all().filter(|it| it.is_settled() && self.own.is_settled()).count() == others
     }
 
     /// This worker's share of the limits of each Destination.
@@ -327,7 +322,7 @@ impl HealthMonitor {
 
     /// The workers that get no lanes of a table. A ready worker keeps those of the inbox, which need only the database.
     pub fn without_lanes<'a>(&'a self, table: Scope, name: &'a str) -> Vec<&'a str> {
-        let all = || self.peers.named().chain([(name, &self.own)]).filter(|_| !self.peers.lacks_records);
+        let all = || self.peers.named().chain([(name, &self.own)]);
         let can_step_aside = table == Scope::Outbox && all().any(|(_, it)| !it.is_aside && !it.is_candidate);
         all().filter(|(_, it)| it.is_aside && (it.is_candidate || can_step_aside)).map(|(name, _)| name).collect()
     }
@@ -355,7 +350,7 @@ impl HealthMonitor {
             unproven: names(|it| it.is_unproven),
             delivered_before: names(|it| it.delivered_before),
             outdated_elsewhere: self.peers.named().find(|(_, it)| it.has_outdated_routes).map(|it| it.0.to_owned()),
-            late_elsewhere: self.peers.running().flat_map(Health::late_messages).collect(),
+            late_elsewhere: self.peers.running().flat_map(|it| it.late.clone()).collect(),
             attempts_elsewhere: self.peers.named().map(|(name, it)| (name.to_owned(), it.attempts.clone())).collect(),
             sources_elsewhere: self.peers.all().flat_map(|it| it.sources.clone()).collect(),
             rejections_elsewhere: self.peers.all().flat_map(|it| it.rejections.clone()).collect(),

@@ -110,12 +110,9 @@ impl Subject {
             }
             Self::Deliveries(connector) => judge(connector, Evidence::delivers, |it| it.deliveries == Deliveries::Fail),
             Self::Topic(_, topic) => {
-                // A full list may lack the topic. Workers of earlier releases do not say what they have ended.
-                let mut answering = situation.running().filter(|it| !it.routes.is_empty()).peekable();
-                let can_answer = answering.peek().is_some();
-                let delivers = situation.delivered_by_others().any(|it| it == topic)
-                    || answering.any(|it| it.delivered_topics().count() >= TOPICS_MAX);
-                (delivers || !can_answer).then_some(delivers)
+                // A full list may lack the topic.
+                let is_full = situation.running().any(|it| it.delivered_topics().count() >= TOPICS_MAX);
+                Some(is_full || situation.delivered_by_others().any(|it| it == topic))
             }
         }
     }

@@ -7,51 +7,28 @@ use queuebox_core::ports::lanes::{LaneOwnership, WorkerRow};
 use super::record::{Connector, Health};
 use crate::{
     config::RelayConfig,
-    outbox::evidence::{Connection, Deliveries, Digest, Evidence},
+    outbox::evidence::{Connection, Deliveries, Evidence},
 };
 
 #[derive(Default)]
 pub struct Peers {
     /// By worker. The text tells whether a record has to be parsed again.
     records: BTreeMap<String, (String, Health)>,
-    /// Some worker has no record, because its release or its tables are older. It shares the lanes evenly.
-    pub lacks_records: bool,
-    /// There are other workers, and none at all has a record, so the table cannot store them.
-    pub lacks_column: bool,
     /// A running worker of the last survey is gone.
     pub has_lost_one: bool,
 }
 
 impl Peers {
-    /// `own_routes` is the digest of all routes of this worker.
-    pub fn read(&mut self, survey: &LaneOwnership, own_name: &str, config: &RelayConfig, own_routes: Digest) {
+    pub fn read(&mut self, survey: &LaneOwnership, own_name: &str, config: &RelayConfig) {
         let mut before = std::mem::take(self).records;
-        let own_version = survey.workers.iter().find(|it| it.worker == own_name).map_or("", |it| &it.config);
-        let record_of = |row: &WorkerRow| {
-            let mut health = parse(row.health.as_ref()?, config)?;
-            // Earlier releases have only the hashes of their manifests and of their routes. The second lacks the tenants.
-            let mut hashes = row
-                .config
-                .split('/')
-                .zip(own_version.split('/'))
-                .skip(1)
-                .take(if config.has_endpoints() { 1 } else { 2 });
-            if health.routes.is_empty() && hashes.any(|(theirs, ours)| theirs == ours) {
-                health.routes.insert(own_routes);
-            }
-            Some((row.health.clone()?, health))
-        };
+        let record_of = |row: &WorkerRow| Some((row.health.clone()?, parse(row.health.as_ref()?, config)?));
         for row in
             survey.workers.iter().filter(|it| it.live && it.relay_uid == config.relay_uid && it.worker != own_name)
         {
             let known = before.remove(&row.worker).filter(|(text, _)| Some(text) == row.health.as_ref());
-            match known.or_else(|| record_of(row)) {
-                Some(record) => _ = self.records.insert(row.worker.clone(), record),
-                None => self.lacks_records = true,
-            }
+            self.records.extend(known.or_else(|| record_of(row)).map(|record| (row.worker.clone(), record)));
         }
         self.has_lost_one = before.values().any(|(_, it)| !it.is_candidate);
-        self.lacks_column = self.lacks_records && survey.workers.iter().all(|it| it.health.is_none());
     }
 
     pub fn named(&self) -> impl Iterator<Item = (&str, &Health)> {
@@ -101,17 +78,20 @@ impl Peers {
             if !same.is_empty() {
                 return same.iter().all(|it| it.shows(destination, |it| it.is_unproven));
             }
-            let is_upgrade = self.lacks_records && !self.lacks_column;
-            is_upgrade || earlier.iter().any(|it| !it.shows(destination, |it| !it.has_delivered && !it.is_unproven))
+            earlier.iter().any(|it| !it.shows(destination, |it| !it.has_delivered && !it.is_unproven))
         };
         own.destinations().map(|(destination, _)| destination).filter(is_unproven).cloned().collect()
     }
 }
 
-/// Reads the record of a worker on other tables. It is never renewed, so it must not decide about connections.
+/// Reads the record of a worker on other tables. It is never renewed, and such a worker checks no connections for this one.
+/// So each connection counts as working, unless its deliveries fail.
 pub fn parse_remote(text: &str, config: &RelayConfig) -> Option<Health> {
     let mut health = parse(text, config)?;
-    health.connectors.values_mut().for_each(|it| it.connection = Connection::Fails(String::new()));
+    for evidence in health.connectors.values_mut() {
+        let fails = evidence.deliveries == Deliveries::Fail;
+        evidence.connection = if fails { Connection::Fails(String::new()) } else { Connection::Works };
+    }
     health.paused.clear();
     Some(health)
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checked::CheckedTerms;
 use crate::{
-    late::{LateMessages, Obstacle, Overdue},
+    late::LateMessages,
     lease::AttemptCounts,
     outbox::evidence::{Digest, Evidence, consensus::Observations},
     source_events::{Rejections, SourceEvents},
@@ -29,7 +29,7 @@ pub struct Health {
     pub is_candidate: bool,
     /// It wants no lanes of the outbox.
     pub is_aside: bool,
-    /// It wants no lanes of either table. Earlier releases know only `is_aside`, which it sets too.
+    /// It wants no lanes of either table. It sets `is_aside` too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_stopping: bool,
     /// It wakes resting workers when it gives lanes away or stores rows for them. Earlier releases don't.
@@ -48,7 +48,7 @@ pub struct Health {
     pub topics: BTreeSet<String>,
     /// Topics that it has delivered recently, and of which other messages had no route.
     pub partly_routed_topics: BTreeSet<String>,
-    /// The [digests of its routes](crate::outbox::evidence::routes). Earlier releases have none.
+    /// The [digests of its routes](crate::outbox::evidence::routes).
     pub routes: BTreeSet<Digest>,
     /// The indexes of the routes that have sent a message on in its trial.
     pub used_routes: BTreeSet<usize>,
@@ -79,15 +79,12 @@ pub struct Health {
     /// Its late messages, for each Destination that has any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<LateMessages>,
-    /// Earlier releases have sentences instead, by Destination.
-    #[serde(skip_serializing)]
-    pub obstacles: BTreeMap<String, String>,
 }
 
 /// Returns the late messages in the records of all live workers.
 pub fn recorded_late_messages(survey: &LaneOwnership) -> Vec<LateMessages> {
     let texts = survey.workers.iter().filter(|it| it.live).filter_map(|it| it.health.as_deref());
-    texts.filter_map(|text| serde_json::from_str::<Health>(text).ok()).flat_map(|it| it.late_messages()).collect()
+    texts.filter_map(|text| serde_json::from_str::<Health>(text).ok()).flat_map(|it| it.late).collect()
 }
 
 /// A Source or Destination.
@@ -118,16 +115,6 @@ impl Health {
         let is_in_question = self.connectors.values().any(|it| it.cannot_connect() || it.refusal.is_some())
             || self.receivers.values().any(|it| !it.messages.is_empty());
         !self.is_candidate && !self.is_aside && self.trouble.is_none() && self.shares.is_empty() && !is_in_question
-    }
-
-    pub fn late_messages(&self) -> Vec<LateMessages> {
-        let described = self.obstacles.clone().into_iter().map(|(name, sentence)| LateMessages {
-            destination: Some(name),
-            obstacle: Some(Obstacle::Described { sentence }),
-            overdue: Some(Overdue::default()),
-            ..LateMessages::default()
-        });
-        self.late.iter().cloned().chain(described).collect()
     }
 
     pub fn has_template_of(&self, other: &Self) -> bool {

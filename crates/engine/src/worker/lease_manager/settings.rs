@@ -5,7 +5,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{condition::Condition, config::RelayConfig};
 
-/// `<number>/<content hash>/<hash of the routes>`. Earlier releases write and read only the first two parts.
+/// `<number>/<content hash>/<hash of the routes>`.
 pub(super) fn version(config: &RelayConfig) -> String {
     let mut hash = Sha256::new();
     for route in &config.routes {

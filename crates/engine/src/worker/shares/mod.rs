@@ -5,8 +5,8 @@
 //! A worker writes a larger share before it uses it, and a smaller one only after it has stopped using the rest. Of two
 //! workers that reach for the same part, at least one therefore sees the other.
 //!
-//! A record without a [`Reservation`] stands for the worker's share of the lanes. That is the normal state, and that of
-//! earlier releases. Workers write reservations only while one of them is short. Each then states its [`need`], and all
+//! A record without a [`Reservation`] stands for the worker's share of the lanes. That is the normal state.
+//! Workers write reservations only while one of them is short. Each then states its [`need`], and all
 //! compute the same [division](divide): with 12 requests a second and needs of 12, 2, 1 and 1, they get 8, 2, 1 and 1.
 
 mod need;

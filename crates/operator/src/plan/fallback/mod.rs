@@ -161,8 +161,7 @@ impl Transition<'_> {
         let running: Vec<&String> = running.filter_map(|pod| pod.metadata.name.as_ref()).collect();
         let reports = self.view.fresh(self.now).filter(|it| running.contains(&&it.pod)).map(|it| &it.status);
         reports.filter(|it| it.readiness == Readiness::Ready).any(|report| {
-            report.destinations.is_empty()
-                || report.destinations.iter().any(|it| it.recent.is_none_or(|recent| recent.delivered > 0))
+            report.destinations.is_empty() || report.destinations.iter().any(|it| it.recent.delivered > 0)
         })
     }
 }

@@ -44,7 +44,7 @@ fn a_database_that_is_down_stops_delivering_after_twenty_seconds() {
     let (mut observed, mut memory) = delivering();
     let mut failing = |observed: &mut Observed, why: &str, seconds: f64, second: i64| {
         let mut status = working("Up", 0, 0.0);
-        status["database"] = json!({"failing": why, "failingForSeconds": seconds});
+        status["database"] = json!({"failing": why, "failingForSeconds": seconds, "loginRefused": why == REFUSED});
         status["backlog"]["countedSecondsAgo"] = json!(seconds);
         say(observed, status, at(second));
         step(observed, &mut memory, at(second))
@@ -165,7 +165,8 @@ fn an_upgrade_that_gets_stuck_is_told_and_the_relay_stays_ready() {
 fn two_relays_of_a_cluster_on_one_database_are_a_mistake() {
     let (mut observed, mut memory) = delivering();
     let mut status = working("Up", 0, 0.0);
-    status["standBy"] = json!("Relay team/first works these tables; this worker takes over … (uid-first team/first)");
+    status["standBy"] = json!("another Relay works these tables");
+    status["tablesOwner"] = json!({"uid": "uid-first", "name": "team/first"});
     say(&mut observed, status, at(5));
     observed.others.insert("uid-first".into(), "team/first".into());
     step(&mut observed, &mut memory, at(5));
@@ -213,22 +214,23 @@ fn stall_of_one_worker_ends_delivering_at_once_but_not_ready() {
 #[test]
 fn a_relay_of_another_cluster_is_stood_by_for() {
     let (mut observed, mut memory) = delivering();
-    let mut say_stand_by = |by: &str, second: i64| {
+    let mut say_stand_by = |cluster: Option<&str>, second: i64| {
         let mut status = working("Up", 0, 0.0);
-        status["standBy"] = json!(format!("Relay team/shop{by} works these tables; this worker takes over …"));
+        status["standBy"] = json!("another Relay works these tables");
+        status["tablesOwner"] = json!({"uid": "uid-other", "name": "team/shop", "cluster": cluster});
         say(&mut observed, status, at(second));
         let plan = step(&mut observed, &mut memory, at(second));
         assert_eq!(condition(&observed.relays[0], "Ready").0, "True");
         let (state, reason) = condition(&observed.relays[0], "Delivering");
         (format!("{state} {reason}"), summary(&observed).to_owned(), plan.events)
     };
-    let (condition, summary, events) = say_stand_by(" of cluster east", 5);
+    let (condition, summary, events) = say_stand_by(Some("east"), 5);
     assert_eq!(condition, "False StandingBy");
     assert_eq!(summary, "standing by: Relay team/shop of cluster east works these tables");
     assert!(events.iter().all(|event| !event.is_warning), "it is meant so: {events:?}");
     // It is not known that these run elsewhere.
-    for by in [" of cluster west", ""] {
-        assert_eq!(say_stand_by(by, 6).0, "False TablesInUse");
+    for cluster in [Some("west"), None] {
+        assert_eq!(say_stand_by(cluster, 6).0, "False TablesInUse");
     }
 }
 

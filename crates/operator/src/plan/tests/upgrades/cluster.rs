@@ -1,7 +1,6 @@
-//! A cluster in memory: the real plans, the real fleet and the workers' real comparison, with a model of Deployments
-//! and their pods.
+//! A cluster in memory: the real plans and the real fleet, with a model of Deployments, their pods and the rollout check.
 
-use queuebox_api::status::{Comparison, Connector, Failure, RunningWorker};
+use queuebox_api::status::{CONFIRMED_AFTER, Part};
 
 use super::super::{outages::REFUSED, *};
 use crate::plan::{fleet::Fleet, object_view::sorted};
@@ -39,10 +38,11 @@ struct ReplicaSet {
     has_wrong_topic: bool,
     has_delivered: bool,
     is_blocked: bool,
-    /// What fails for its workers.
-    failures: Vec<Failure>,
-    /// `None` until its workers have reached their database.
-    comparison: Option<Comparison>,
+    /// Its workers can connect to the Destination.
+    connects: bool,
+    has_database: bool,
+    /// Since when its workers cannot connect although running ones can.
+    differs_since: Option<i64>,
 }
 
 /// A Relay, by default in a namespace of its own.
@@ -78,7 +78,7 @@ pub struct Cluster {
 
 impl ReplicaSet {
     fn is_good(&self) -> bool {
-        self.failures.is_empty() && !self.has_wrong_topic
+        self.connects && !self.has_wrong_topic
     }
 }
 
@@ -176,17 +176,19 @@ impl Team {
             status["destinations"][0]["recent"] = json!({"delivered": u8::from(set.has_delivered)});
             return Some(typed(status));
         }
-        let no_route = r#"no route for topic "order.paid", which the running workers deliver (to drop it, add a `drop` route that names it)"#;
-        let reason = set.failures.first().map_or(no_route.to_owned(), Failure::to_string);
-        set.is_blocked.then(|| typed(json!({"causes": [{"kind": "RolloutBlocked", "reason": reason}]})))
+        let (reason, part) = if set.connects {
+            (r#"no route for topic "order.paid""#, Part::Routes("order.paid".into()))
+        } else {
+            ("Destination out: refused", Part::Destination("out".into()))
+        };
+        let cause = json!({"kind": "RolloutBlocked", "reason": reason, "blames": [part]});
+        set.is_blocked.then(|| typed(json!({"causes": [cause]})))
     }
 
     fn start_workers(&mut self, second: i64) {
-        let worker = |set: &ReplicaSet| RunningWorker {
-            status: self.report_of(set).unwrap(),
-            failures: Some(set.failures.clone()),
-        };
-        let running: Vec<RunningWorker> = self.sets.iter().filter(|it| it.is_ready == Some(true)).map(worker).collect();
+        let running = || self.sets.iter().filter(|it| it.is_ready == Some(true));
+        let has_running = running().next().is_some();
+        let running_connect = running().any(|it| it.connects);
         let knows_topics = self.sets.iter().any(|it| it.has_delivered);
         for set in self.sets.iter_mut().filter(|it| it.is_ready != Some(true)) {
             let starts = self.has_password && set.image != BAD;
@@ -194,14 +196,15 @@ impl Team {
             if !starts || set.is_forced {
                 continue;
             }
-            let age = Duration::from_secs(second.abs_diff(set.created));
-            let comparison = set.comparison.get_or_insert_default();
-            let has_obstacle = !running.is_empty() && !comparison.obstacles(&set.failures, &running, age).is_empty();
-            set.is_blocked |= comparison.is_confirmed()
-                || (set.has_wrong_topic && knows_topics)
-                || self.verdict.as_ref() == Some(&set.template);
+            set.has_database = true;
+            let has_obstacle = !set.connects && running_connect;
+            set.differs_since = has_obstacle.then(|| set.differs_since.unwrap_or(second));
+            set.is_blocked |=
+                set.differs_since.is_some_and(|since| second.abs_diff(since) >= CONFIRMED_AFTER.as_secs())
+                    || (set.has_wrong_topic && knows_topics)
+                    || self.verdict.as_ref() == Some(&set.template);
             set.is_ready = Some(!has_obstacle && !set.is_blocked);
-            if !running.is_empty() {
+            if has_running {
                 self.verdict = set.is_blocked.then(|| set.template.clone());
             }
         }
@@ -216,7 +219,6 @@ impl Team {
         let bare = ObjectView::from(json!({"spec": self.deployment().spec()}));
         let live = DeploymentView::new(&bare);
         let fails = self.is_receiver_down || self.has_wrong_port() || (self.needs_ca && self.image() == NO_CA);
-        let failure = Failure { connector: Connector::Destination("out".into()), reason: "refused".into() };
         ReplicaSet {
             template: names::digest(&sorted(live.stored_template()).to_string(), 10),
             image: self.image().to_owned(),
@@ -227,8 +229,9 @@ impl Team {
             has_wrong_topic: self.manifests().contains(WRONG_TOPIC),
             has_delivered: false,
             is_blocked: false,
-            failures: fails.then_some(failure).into_iter().collect(),
-            comparison: None,
+            connects: !fails,
+            has_database: false,
+            differs_since: None,
         }
     }
 
@@ -318,7 +321,7 @@ fn pod(set: &ReplicaSet, lacks: Option<Lack>) -> Pod {
     let mut container = match set.is_ready {
         Some(true) => json!({"ready": true}),
         None => json!({"state": {"waiting": {"reason": "ContainerCreating"}}}),
-        Some(false) if set.comparison.is_some() => json!({"ready": false}),
+        Some(false) if set.has_database => json!({"ready": false}),
         Some(false) if set.image == BAD => json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}}),
         Some(false) => json!({
             "state": {"waiting": {"reason": "CrashLoopBackOff"}},

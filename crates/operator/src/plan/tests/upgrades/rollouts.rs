@@ -197,7 +197,7 @@ fn new_workers_without_their_database_stall_the_relay() {
     cluster.teams[0].has_password = false;
     cluster.teams[0].commit(444);
     cluster.rounds(3);
-    assert!(is_blocked(&cluster.teams[0]), "workers of earlier releases end");
+    assert!(is_blocked(&cluster.teams[0]), "a worker that has ended leaves only its last words");
     let observed = &mut cluster.teams[0].observed;
     report(&mut observed.pods[1], "containerStatuses", json!([{"name": "worker", "ready": false}]));
     let status = json!({"causes": [{"forSeconds": 20}], "database": {"failing": "no", "loginRefused": true}});
