@@ -1,10 +1,7 @@
 //! What the operator reports (design: resources). Every status begins as `{observedGeneration: -1}`, so that a resource that
 //! has not been processed yet can be told from one that is fine.
 
-use k8s_openapi::apimachinery::pkg::{
-    apis::meta::v1::{Condition, Time},
-    util::intstr::IntOrString,
-};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -77,13 +74,11 @@ pub struct RelayStatus {
     /// Label selector of the worker pods.
     pub selector: Option<String>,
     /// Messages that wait for delivery. Absent if no worker has reported a number for five minutes.
-    // The operator writes numbers here and in `dead`. Earlier versions stored strings, and the API server refuses every
-    // apply to a status whose stored value does not fit the schema.
-    pub pending: Option<IntOrString>,
+    pub pending: Option<i64>,
     /// How long the oldest message has been ready for delivery.
     pub oldest: Option<String>,
     /// Dead letters.
-    pub dead: Option<IntOrString>,
+    pub dead: Option<i64>,
     /// The backlog of the outbox with the time at which it was counted.
     pub backlog: Option<BacklogStatus>,
     /// Hash of the configuration that the workers use.

@@ -13,7 +13,6 @@ use axum::{
     response::{Html, IntoResponse, Redirect, Response},
     routing::get,
 };
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use maud::{Markup, html};
 use queuebox_api::{Kind, condition::ConditionType as Type, spec::status::RelayStatus};
 use queuebox_pages::{HOME, Tone, badge, brand, document, files, is_asked_locally, number, prose, protect};
@@ -153,8 +152,8 @@ fn line(relay: &ObjectView, status: &RelayStatus) -> Markup {
         Health::DeadLetters => Tone::Warning,
         Health::Bad => Tone::Bad,
     };
-    let figure = |field: &Option<IntOrString>| match field {
-        Some(IntOrString::Int(figure @ 0..)) => number(u64::from(figure.unsigned_abs())),
+    let figure = |field: &Option<i64>| match field {
+        Some(figure @ 0..) => number(figure.unsigned_abs()),
         _ => "–".to_owned(),
     };
     let text = |field: &Option<String>| field.clone().filter(|text| !text.is_empty());

@@ -154,19 +154,8 @@ impl Writer {
         let resource = Watched::User(new.kind).resource();
         let params = PatchParams::apply(names::MANAGER).force();
         let api = self.api(Watched::User(new.kind), namespace);
-        let write = async |status: &Value| {
-            let body = DynamicObject::new(&new.name, &resource).within(namespace).data(json!({"status": status}));
-            api.patch_status(&new.name, &params, &Patch::Apply(&body)).await
-        };
-        let mut written = write(&new.status).await;
-        // Others may manage the CRDs, and those of release 0.2 lack this field.
-        let mut older = new.status.clone();
-        if written.as_ref().err().and_then(refusal).is_some()
-            && older.as_object_mut().and_then(|fields| fields.shift_remove("url")).is_some()
-        {
-            written = write(&older).await;
-        }
-        match written {
+        let body = DynamicObject::new(&new.name, &resource).within(namespace).data(json!({"status": new.status}));
+        match api.patch_status(&new.name, &params, &Patch::Apply(&body)).await {
             Ok(_) => Ok(()),
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
             Err(error) => Err(error),

@@ -3,20 +3,20 @@
 use jiff::Timestamp;
 use queuebox_api::{
     condition::FORCE_ROLLOUT_ANNOTATION,
-    status::{CONFIRMED_AFTER, CauseKind, Readiness, WorkerStatus},
+    status::{CONFIRMED_AFTER, CauseKind, Part, Readiness, WorkerStatus},
 };
 
 use super::{
     cause::{self, Cause},
     deployment::DeploymentView,
-    fallback::{self, Stall, StallKind},
+    fallback::{Stall, StallKind},
     pods::{self, Faults},
     reason,
     workers::RelayView,
 };
 
 /// What follows the cause in the message of a stalled Relay that has its good workers.
-pub const OLD_WORKERS_RUN: &str = "; the old workers keep running";
+const OLD_WORKERS_RUN: &str = "; the old workers keep running";
 
 impl RelayView<'_> {
     /// Whether the rollout is blocked because the old workers use other tables.
@@ -34,8 +34,8 @@ impl RelayView<'_> {
         if let Some(why) = self.reported_verdict(now) {
             return Some(cause(reason::ROLLOUT_BLOCKED, why, &advice));
         }
-        if let Some(why) = self.failed_start(now) {
-            return Some(cause(reason::ROLLOUT_BLOCKED, why, ""));
+        if let Some(stall) = self.failed_start(now) {
+            return Some(cause(reason::ROLLOUT_BLOCKED, stall.why, ""));
         }
         let Stall { kind, why, .. } = self.earlier_stall(live)?;
         match kind {
@@ -55,9 +55,12 @@ impl RelayView<'_> {
     /// The stall that the pods show at present.
     pub(super) fn find_stall(&self, now: Timestamp) -> Option<Stall> {
         let live = self.deployment.as_ref().filter(|it| it.is_observed())?;
-        if let Some(why) = self.reported_verdict(now).or_else(|| self.failed_start(now)) {
+        if let Some(why) = self.reported_verdict(now) {
             let parts = self.blocking_cause(now).map(|it| it.blames.clone()).unwrap_or_default();
             return Some(Stall { parts, ..Stall::new(StallKind::Blocked, &why, live.rollout_id()) });
+        }
+        if let Some(stall) = self.failed_start(now) {
+            return Some(stall);
         }
         let why = self.why_not_running().unwrap_or_else(|| "new workers don't become ready".to_owned());
         (live.is_overdue() && live.has_old_pods()).then(|| Stall::new(StallKind::Overdue, &why, live.rollout_id()))
@@ -65,10 +68,7 @@ impl RelayView<'_> {
 
     /// A stall stays in the status without its pods, until one of them is ready or another template is tried.
     fn earlier_stall(&self, live: &DeploymentView<'_>) -> Option<Stall> {
-        let stall = match live.fallback() {
-            Some(record) => record.stall.clone().filter(|it| live.is_postponed() || it.is_of(live.rollout_id())),
-            None => fallback::stall_in_status(self, live),
-        };
+        let stall = live.fallback()?.stall.clone().filter(|it| live.is_postponed() || it.is_of(live.rollout_id()));
         stall.filter(|_| !live.is_forced() && !self.has_ready_new_worker())
     }
 
@@ -91,7 +91,7 @@ impl RelayView<'_> {
     }
 
     /// Why new workers don't get as far as their check, although the old ones have their database.
-    fn failed_start(&self, now: Timestamp) -> Option<String> {
+    fn failed_start(&self, now: Timestamp) -> Option<Stall> {
         let deployment = self.deployment.as_ref().filter(|it| it.is_observed())?;
         let reports = self.waiting_reports(now);
         let has_database = |it: &WorkerStatus| it.readiness == Readiness::Ready && it.without_database().is_none();
@@ -100,8 +100,12 @@ impl RelayView<'_> {
         }
         let has_waited = |it: &&WorkerStatus| it.causes.iter().any(|cause| cause.lasted() >= CONFIRMED_AFTER);
         let database = reports.into_iter().filter(has_waited).find_map(|it| cause::of_status(it, self.checked()));
-        let crash = || Some(Faults::of(&self.new_pods, self.checked(), now).crash_loop()?.cause.message.clone());
-        Some(cause::readable(&database.or_else(crash)?))
+        let stall = |why: &str| Stall::new(StallKind::Blocked, &cause::readable(why), deployment.rollout_id());
+        if let Some(why) = database {
+            return Some(Stall { parts: vec![Part::Database], ..stall(&why) });
+        }
+        let faults = Faults::of(&self.new_pods, self.checked(), now);
+        Some(Stall { is_crash: true, ..stall(&faults.crash_loop()?.cause.message) })
     }
 }
 

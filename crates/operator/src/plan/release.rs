@@ -21,8 +21,7 @@ pub struct Release {
     pull_policy: String,
     pull_secrets: Vec<String>,
     pod: PodSpec,
-    /// `None` only in the record of an earlier operator.
-    defaults: Option<RelayDefaults>,
+    defaults: RelayDefaults,
 }
 
 impl Release {
@@ -34,7 +33,7 @@ impl Release {
             pull_policy: settings.worker_image_pull_policy.clone(),
             pull_secrets: settings.image_pull_secrets.clone(),
             pod,
-            defaults: Some(settings.relay_defaults.of_workers()),
+            defaults: settings.relay_defaults.of_workers(),
         }
     }
 
@@ -70,21 +69,20 @@ impl Release {
 
     /// The operator's options with this release.
     pub fn within(&self, settings: &Settings) -> Settings {
-        let defaults = &settings.relay_defaults;
         Settings {
             worker_image: self.image.clone(),
             worker_image_pull_policy: self.pull_policy.clone(),
             image_pull_secrets: self.pull_secrets.clone(),
             worker_pod: self.pod.clone(),
-            relay_defaults: defaults.with_workers_of(self.defaults.as_ref().unwrap_or(defaults)),
+            relay_defaults: settings.relay_defaults.with_workers_of(&self.defaults),
             ..settings.clone()
         }
     }
 
-    /// Reads the record in a Deployment. It gets the defaults of `wanted` if it has none, or the checks now refuse them.
+    /// Reads the record in a Deployment. It gets the defaults of `wanted` if the checks now refuse its own.
     pub fn read(live: &ObjectView, annotation: &str, wanted: &Self) -> Option<Self> {
         let mut release: Self = serde_json::from_str(live.annotation(annotation)?).ok()?;
-        if release.defaults != wanted.defaults && release.defaults.as_ref().is_none_or(|it| it.check().is_err()) {
+        if release.defaults != wanted.defaults && release.defaults.check().is_err() {
             release.defaults.clone_from(&wanted.defaults);
         }
         Some(release)
@@ -93,22 +91,5 @@ impl Release {
     /// The record.
     pub fn text(&self) -> String {
         sorted(&to_json(self)).to_string()
-    }
-
-    /// Earlier operators did not record it. Its image, and how that is pulled, can be read from the pods.
-    pub fn guess(live: &DeploymentView<'_>, own: &PodSpec, wanted: &Self) -> Self {
-        let mut release = wanted.clone();
-        let Some((pod, worker)) = live.pod_spec().and_then(|pod| Some((pod, names::worker(pod)?))) else {
-            return release;
-        };
-        release.pull_policy = worker.image_pull_policy.clone().unwrap_or_default();
-        if own.image.is_none() {
-            release.image = worker.image.clone().unwrap_or_default();
-        }
-        if own.image_pull_secrets.is_none() {
-            release.pull_secrets = pod.image_pull_secrets.iter().flatten().map(|it| it.name.clone()).collect();
-            release.pod.image_pull_secrets = None;
-        }
-        release
     }
 }

@@ -139,11 +139,10 @@ pub fn choose(
         wanted: (release, digest),
     };
     if has_wanted {
-        // Earlier operators never removed this annotation.
-        let is_awaited = current.is_some() && live.annotation(names::UPGRADE_ANNOTATION) == Some(&subject.wanted.1);
+        let is_awaited = live.annotation(names::UPGRADE_ANNOTATION) == Some(&subject.wanted.1);
         return subject.follow(is_awaited, subject.health == Health::Healthy && healthy_for >= trial);
     }
-    let current = current.unwrap_or_else(|| Release::guess(live, own, &subject.wanted.0));
+    let current = current.unwrap_or_else(|| subject.wanted.0.clone());
     subject.replace(&current, is_changed)
 }
 

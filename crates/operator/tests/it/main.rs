@@ -6,7 +6,7 @@
 mod accept_deny;
 mod cases;
 mod console;
-mod earlier_versions;
+mod crd_fields;
 mod events;
 mod fleet;
 mod last_good;

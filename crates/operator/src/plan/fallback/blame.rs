@@ -1,6 +1,6 @@
 //! What the rollout check has blamed for a stall. Only a change of that corrects the manifests.
 //!
-//! Workers list the parts at fault. Those of earlier releases, and those that fail before their check, have only a text.
+//! Workers list the parts at fault. One that has crashed leaves only its last words.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{Stall, StallKind};
 use crate::plan::{names, object_view::sorted};
 
-/// A verdict with one of these is about the database. The stores name their server in every error of a connection.
+/// Last words with one of these are about the database. The stores name their server in every error of a connection.
 const OF_DATABASE: [&str; 5] = ["spec.database", "database refuses", "PostgreSQL", "MySQL", "SQL Server"];
 
 /// Parts with their digests.
@@ -19,19 +19,15 @@ pub type Digests = Vec<(Part, String)>;
 /// The parts of these manifests that a stall blames. There are none if the pods did not get as far as a verdict.
 pub fn blamed(stall: &Stall, manifests: &str) -> Digests {
     let specs = Specs::read(manifests);
-    let parts = if stall.parts.is_empty() { mentioned(&stall.why, &specs) } else { stall.parts.clone() };
+    let parts = if stall.is_crash { mentioned(&stall.why, &specs) } else { stall.parts.clone() };
     parts.iter().filter(|_| stall.kind == StallKind::Blocked).map(|part| (part.clone(), specs.digest(part))).collect()
 }
 
-/// The parts that the text of a verdict names.
+/// The parts that the last words of a worker name.
 fn mentioned(why: &str, specs: &Specs) -> Vec<Part> {
     let mut parts = Vec::new();
     for (kind, name) in specs.connectors.keys().filter(|(kind, name)| why.contains(&format!("{kind} {name}: "))) {
         parts.push(if *kind == Kind::Source { Part::Source(name.clone()) } else { Part::Destination(name.clone()) });
-    }
-    for (topic, rest) in why.split("topic \"").filter_map(|it| it.split_once("\", which the running workers deliver")) {
-        let is_unrouted = rest.contains("`drop` route") || rest.contains("`no_route`");
-        parts.push(if is_unrouted { Part::Routes(topic.to_owned()) } else { Part::Delivery(topic.to_owned()) });
     }
     if parts.is_empty() && OF_DATABASE.iter().any(|words| why.contains(words)) {
         parts.push(Part::Database);
@@ -113,7 +109,8 @@ mod tests {
     #[test]
     fn only_a_change_of_the_database_corrects_a_wrong_host() {
         for server in ["PostgreSQL", "MySQL", "SQL Server"] {
-            let stall = Stall::new(StallKind::Blocked, &format!("{server} at bd:1/shop: no such host"), "1");
+            let last_words = format!("{server} at bd:1/shop: no such host");
+            let stall = Stall { is_crash: true, ..Stall::new(StallKind::Blocked, &last_words, "1") };
             let blamed = blamed(&stall, &manifests("bd", "30s"));
             assert!(!is_corrected(&blamed, &manifests("bd", "40s")), "{server}");
             assert!(is_corrected(&blamed, &manifests("db", "30s")), "{server}");

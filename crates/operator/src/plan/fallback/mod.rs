@@ -12,17 +12,13 @@
 //! This is the last step in making a Deployment. To all other parts, [`DeploymentView`] shows a postponed template as a
 //! rollout that has no new pods yet.
 
-mod adoption;
 mod blame;
 mod record;
 
 use jiff::Timestamp;
 use queuebox_api::status::Readiness;
 
-pub use self::{
-    adoption::stall_in_status,
-    record::{Fallback, Stall, StallKind, Template},
-};
+pub use self::record::{Fallback, Stall, StallKind, Template};
 use super::{
     Observed,
     deployment::DeploymentView,
@@ -110,12 +106,9 @@ impl Transition<'_> {
 
     /// The record with what the pods have shown since it was written. `None` if no rollout is going on or begins.
     fn current_record(&self) -> Option<Fallback> {
-        let Self { view, live, wanted, observed, now } = *self;
+        let Self { view, live, wanted, now, .. } = *self;
         let has_passed = view.has_ready_new_worker();
-        if !has_passed
-            && let Some(record) =
-                live.fallback().cloned().or_else(|| adoption::adopt(view, live, &observed.replica_sets))
-        {
+        if !has_passed && let Some(record) = live.fallback().cloned() {
             let is_known = record.stall.as_ref().is_some_and(|it| it.is_of(live.rollout_id()));
             let awaits_delivery = record.stall.as_ref().is_some_and(|it| it.awaits_delivery);
             let found = view.find_stall(now).filter(|_| !is_known).map(|it| Stall { awaits_delivery, ..it });

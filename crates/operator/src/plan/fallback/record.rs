@@ -38,6 +38,9 @@ pub struct Stall {
     /// The parts of the manifests that the worker has listed with its verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<Part>,
+    /// The new workers have ended, and `why` has their last words.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_crash: bool,
     /// What the check has blamed, as it was then. It is noted at the first change of the manifests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blamed: Option<Digests>,
@@ -75,6 +78,7 @@ impl Stall {
             rollout: Some(rollout.to_owned()),
             awaits_delivery: false,
             parts: Vec::new(),
+            is_crash: false,
             blamed: None,
         }
     }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::{apis::meta::v1::Time, util::intstr::IntOrString};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use queuebox_api::spec::status::{BacklogStatus, RelayStatus};
 
 use crate::plan::{
@@ -22,7 +22,7 @@ pub(super) fn numbers(view: &RelayView<'_>, now: Timestamp) -> RelayStatus {
     let RelayStatus { backlog, pending, oldest, dead, .. } = view.status.clone();
     let before = backlog.clone().unwrap_or_default();
     let counted_at = before.observed_at.map(|time| time.0);
-    let is_shown = matches!(pending, Some(IntOrString::Int(_)));
+    let is_shown = pending.is_some();
     let kept = RelayStatus { backlog, pending, oldest, dead, ..RelayStatus::default() };
     let Some((at, outbox)) = freshest(view.samples, now) else {
         let is_current = counted_at.is_some_and(|at| age(at, now) < NUMBERS_KEPT);
@@ -44,12 +44,11 @@ pub(super) fn numbers(view: &RelayView<'_>, now: Timestamp) -> RelayStatus {
     if counted_at.is_some_and(|at| age(at, now) < NUMBERS_EVERY || !has_moved) && is_shown {
         return kept;
     }
-    let column = |count: i64| Some(IntOrString::Int(count.try_into().unwrap_or(i32::MAX)));
     RelayStatus {
         backlog: Some(fresh),
-        pending: column(outbox.pending),
+        pending: Some(outbox.pending),
         oldest: Some(short_age(oldest)),
-        dead: column(outbox.dead),
+        dead: Some(outbox.dead),
         ..RelayStatus::default()
     }
 }

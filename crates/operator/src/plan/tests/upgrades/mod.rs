@@ -54,24 +54,6 @@ fn a_changed_relay_keeps_the_other_options_of_its_release_too() {
 }
 
 #[test]
-fn deployments_of_an_earlier_operator_keep_their_image_and_prove_nothing() {
-    let own = Team::new(json!({"pod": {"image": "own"}}));
-    let mut cluster = Cluster::new("old", vec![own, healthy(), healthy(), Team::new(json!({"replicas": 0}))]);
-    for team in &mut cluster.teams {
-        let notes = annotations(team);
-        notes.insert(names::UPGRADE_ANNOTATION.into(), notes[names::TEMPLATE_ANNOTATION].clone());
-        notes.remove(names::RELEASE_ANNOTATION).unwrap();
-    }
-    cluster.install(BAD);
-    cluster.rounds(2);
-    cluster.teams[0].set("replicas", json!(3));
-    cluster.teams[2].set("drainTimeout", json!("40s"));
-    cluster.teams[3].set("replicas", json!(1));
-    cluster.rounds(5);
-    assert_eq!(cluster.images(), ["own", BAD, "old", "old"]);
-}
-
-#[test]
 fn an_installation_whose_first_image_was_wrong_is_repaired() {
     let mut cluster = Cluster::new(BAD, vec![healthy().without_password(), healthy(), healthy()]);
     cluster.install("good");

@@ -23,50 +23,6 @@ fn scale(cluster: &mut Cluster, replicas: i32) {
     cluster.rounds(6);
 }
 
-/// Scales as an earlier operator did, which kept no record.
-fn scale_without_record(team: &mut Team, replicas: i32, second: i64) {
-    team.set("replicas", json!(replicas));
-    annotations(team).remove(names::FALLBACK_ANNOTATION);
-    outages::deployment(&mut team.observed)["spec"]["replicas"] = json!(replicas);
-    team.run_pods(second);
-    team.run_pods(second);
-}
-
-#[test]
-fn a_stall_of_an_earlier_operator_is_adopted_without_a_restart() {
-    for earlier_sizes in [&[1][..], &[0], &[0, 1]] {
-        let mut cluster = blocked_cluster();
-        let good = cluster.teams[0].ready_template();
-        for replicas in earlier_sizes {
-            scale_without_record(&mut cluster.teams[0], *replicas, cluster.second);
-        }
-        let before = cluster.teams[0].templates();
-        cluster.install("old");
-        cluster.teams[0].observed.samples.clear();
-        for _ in 0..5 {
-            cluster.rounds(1);
-            assert!(earlier_sizes == [0, 1] || cluster.teams[0].templates() == before);
-        }
-        for replicas in [1, 0, 2] {
-            assert!(is_blocked(&cluster.teams[0]), "{earlier_sizes:?}");
-            scale(&mut cluster, replicas);
-            assert_eq!(cluster.teams[0].ready_template(), good.clone().filter(|_| replicas > 0), "{earlier_sizes:?}");
-        }
-    }
-}
-
-#[test]
-fn a_change_at_zero_under_an_earlier_operator_starts_directly() {
-    let mut cluster = Cluster::new("old", vec![healthy()]);
-    scale(&mut cluster, 0);
-    cluster.teams[0].commit(WRONG_PORT);
-    cluster.rounds(2);
-    scale_without_record(&mut cluster.teams[0], 0, cluster.second);
-    cluster.rounds(2);
-    assert!(cluster.teams[0].has_wrong_port());
-    assert_eq!(condition(cluster.teams[0].relay(), "Warning"), ("True", "Unproven"));
-}
-
 #[test]
 fn a_restart_waits_for_a_delivery_unless_it_is_forced() {
     let mut cluster = blocked_cluster();
@@ -88,7 +44,7 @@ fn an_upgrade_admits_no_wrong_routes_next_to_idle_workers_that_have_just_returne
     cluster.rounds(4);
     cluster.teams[0].is_busy = false;
     for replicas in [0, 1] {
-        scale_without_record(&mut cluster.teams[0], replicas, cluster.second);
+        scale(&mut cluster, replicas);
     }
     cluster.install("new");
     cluster.rounds(12);
@@ -279,9 +235,6 @@ fn a_stalled_relay_has_its_good_workers_until_users_change_it() {
         let mut world = World { cluster: Cluster::new("old", vec![judged, healthy()]), rng, seed };
         let good = world.team().ready_template().unwrap();
         world.stall();
-        if world.rng.random_bool(0.3) {
-            scale_without_record(&mut world.cluster.teams[0], 1, world.cluster.second);
-        }
         returns += world.stay_stalled(&good);
         if world.rng.random_bool(0.6) {
             world.correct_at_zero();

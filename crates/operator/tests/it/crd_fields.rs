@@ -1,40 +1,13 @@
-//! Objects as earlier versions stored them.
+//! What the CRDs keep of a manifest, and what they hide.
 
-use kube::{
-    Api,
-    api::{DynamicObject, Patch, PatchParams},
-};
 use queuebox_api::Kind;
-use queuebox_operator::{apply::cache::Watched, plan};
+use queuebox_operator::plan;
 use serde_json::{Value, json};
 
 use crate::{
     last_good::running,
-    support::{PATIENCE, World, client_config, condition, shop_relay},
+    support::{PATIENCE, World, condition, shop_relay},
 };
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_status_with_counts_as_strings_is_updated() {
-    let world = World::new().await;
-    world.shop().await;
-    let client = kube::Client::try_from(client_config(&world.kubernetes.kubeconfig()).await).unwrap();
-    let resource = Watched::User(Kind::Relay).resource();
-    let relays: Api<DynamicObject> = Api::namespaced_with(client, &world.namespace, &resource);
-    let stored = json!({
-        "apiVersion": "queuebox.io/v1alpha1", "kind": "Relay",
-        "status": {"pending": "-", "dead": "12", "database": "postgres", "paused": "False"},
-    });
-    let params = PatchParams::apply(plan::names::MANAGER).force();
-    relays.patch_status("shop", &params, &Patch::Apply(stored)).await.unwrap();
-    let _operator = world.operator().await;
-    let relay = world.condition("relays", "shop", "Paused", "False", "NotPaused").await;
-    let status = &relay["status"];
-    assert_eq!((&status["database"], &status["paused"]), (&json!("postgres"), &json!("False")));
-    assert_eq!((status.get("pending"), status.get("dead")), (None, None), "no worker has counted");
-    world.apply("Relay", "shop", shop_relay(json!({"paused": true}))).await;
-    let relay = world.condition("relays", "shop", "Paused", "True", "PausedBySpec").await;
-    assert_eq!(relay["status"]["paused"], "True");
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fraction_of_a_processor_reaches_the_pods() {
@@ -76,20 +49,5 @@ async fn a_field_that_an_older_crd_hides_stays_with_the_workers() {
     let is_free = |it: &Value| condition(it, "Stalled").unwrap()["reason"] != "FieldsHidden";
     world.until("relays", "shop", "no field is hidden", is_free).await;
     assert_eq!(running(&world).await, before);
-    operator.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_source_gets_its_status_under_a_crd_without_the_url() {
-    let world = World::on(queuebox_testkit::private_kubernetes().await).await;
-    let mut older = queuebox_api::crd::crd(Kind::Source);
-    let fields = older.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status/properties").unwrap();
-    fields.as_object_mut().unwrap().shift_remove("url").unwrap();
-    let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/sources.queuebox.io";
-    world.kubernetes.api("PATCH", path, Some(older)).await;
-    world.shop().await;
-    let operator = world.operator().await;
-    let source = world.condition("sources", "hooks", "Accepted", "True", "Accepted").await;
-    assert_eq!(source["status"].get("url"), None);
     operator.stop().await;
 }
