@@ -1,7 +1,7 @@
 import type { IsolationLevel } from "./isolation.js";
 
-/** The files of clients/sql. Programs index their own tables with this type, so it must not grow. */
-export type Statement = "claim" | "renew" | "complete" | "retry" | "hold" | "dead" | "release";
+/** The files of clients/sql that `execute` runs. */
+export type Statement = "renew" | "complete" | "retry" | "hold" | "dead" | "block" | "release" | "forfeit" | "postpone" | "regain";
 export type Parameters = Record<string, string | number>;
 
 /** The message for which a transaction runs. */
@@ -32,18 +32,12 @@ export interface InboxDatabase<Tx> {
   listen?(source: string, wake: () => void, stop: AbortSignal, timeoutMs?: number): Promise<void>;
   /** Runs `claim` and returns its rows. */
   claim(parameters: Parameters, timeoutMs: number): Promise<Record<string, unknown>[]>;
-  /**
-   * Runs another statement in a transaction of its own and returns the number of changed rows. With the option
-   * `waitForDeadLetters`, it also gets the statement `block`: declare `statement` as a `string` to handle that.
-   */
+  /** Runs another statement in a transaction of its own and returns the number of changed rows. */
   execute(statement: Statement, parameters: Parameters, timeoutMs: number): Promise<number>;
-  /**
-   * Ends the sessions of lost workers with `evict`, and returns their ids. If a database has this method, its `execute` also gets the
-   * statements `forfeit` and `postpone`.
-   */
-  evict?(parameters: Parameters, timeoutMs: number): Promise<number[]>;
+  /** Ends the sessions of lost workers with `evict`, and returns their ids. */
+  evict(parameters: Parameters, timeoutMs: number): Promise<number[]>;
   /** Runs `gone`, and says whether that has returned a row. The worker then does not renew the lease. */
-  isGone?(parameters: Parameters, timeoutMs: number): Promise<boolean>;
+  isGone(parameters: Parameters, timeoutMs: number): Promise<boolean>;
   /**
    * Runs `work` in a transaction, which is rolled back when `work` fails or `signal` is aborted. `complete` runs in that same
    * transaction and returns the number of changed rows.

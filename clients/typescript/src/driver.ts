@@ -1,6 +1,6 @@
 // The inbox through a package that begins and ends transactions itself.
 import { untilEnded } from "./cancel.js";
-import type { Claim, InboxDatabase, Parameters } from "./database.js";
+import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
 import type { Gate } from "./gate.js";
 import { guard } from "./guard.js";
 import { type IsolationLevel, limitIdleTime, OwnLevel } from "./isolation.js";
@@ -9,7 +9,7 @@ import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { QueryCanceller } from "./queries.js";
 import { type Dialect, mentions, type Row, type Session } from "./session.js";
 import { closeIdle, closeLost } from "./silence.js";
-import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
+import { bind, change, statementsFor } from "./statements.js";
 import { refuseStrayWrites } from "./strays.js";
 import { ignore } from "./streams.js";
 import { deadline, endsWithin, inTime, startDeadline } from "./timeout.js";
@@ -47,7 +47,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
   const queries = new QueryCanceller(driver.pool);
   const usualLevel: IsolationLevel | undefined = dialect === "mysql" ? "read committed" : undefined;
   const running = new Set<Claim>();
-  const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
+  const execute = (session: Session, statement: Statement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
 
   const closeSilent = (): void => {
@@ -73,7 +73,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
       return result as Result;
     });
   };
-  const executeAlone = (statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
+  const executeAlone = (statement: Statement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     alone(timeoutMs, (session) => execute(session, statement, parameters, timeoutMs));
 
   const namedTransaction = (owner: Owner | undefined, work: (tx: Tx) => Promise<void>, timeoutMs: number, level: IsolationLevel | undefined = usualLevel) => {

@@ -1,12 +1,12 @@
 import { endInServer, untilEnded } from "./cancel.js";
-import type { InboxDatabase, Parameters } from "./database.js";
+import type { InboxDatabase, Parameters, Statement } from "./database.js";
 import { type Gate, gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
 import type { IsolationLevel } from "./isolation.js";
 import { claimOwner, evict, MysqlNames, type Owner } from "./names.js";
 import { type Row, rawSession, type Session } from "./session.js";
 import { closeIdle, destroySocket } from "./silence.js";
-import { type AnyStatement, bind, change, statementsFor } from "./statements.js";
+import { bind, change, statementsFor } from "./statements.js";
 import { refuseStrayWrites } from "./strays.js";
 import { deadline, inTime } from "./timeout.js";
 
@@ -36,7 +36,7 @@ export function fromMysql<Connection extends MysqlPoolConnection>(pool: MysqlPoo
 function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connection>, schema?: string, isolation?: IsolationLevel): InboxDatabase<Connection> {
   const statements = statementsFor("mysql", schema);
   const names = new MysqlNames(statements);
-  const execute = (session: Session, statement: AnyStatement, parameters: Parameters, timeoutMs: number): Promise<number> =>
+  const execute = (session: Session, statement: Statement, parameters: Parameters, timeoutMs: number): Promise<number> =>
     change((name, given) => session.execute(...bind(statements[name], given)), statement, parameters, timeoutMs);
 
   const inPool = async <Result>(work: (session: Session) => Promise<Result>, timeoutMs: number): Promise<Result> => {

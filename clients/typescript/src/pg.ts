@@ -1,5 +1,5 @@
 import { endInServer, untilEnded } from "./cancel.js";
-import type { InboxDatabase, Parameters } from "./database.js";
+import type { InboxDatabase, Parameters, Statement } from "./database.js";
 import { type Gate, gateConnection } from "./gate.js";
 import { guard } from "./guard.js";
 import { type IsolationLevel, limitIdleTime, OwnLevel } from "./isolation.js";
@@ -7,7 +7,7 @@ import { listenBeside } from "./listen.js";
 import { queryPrepared } from "./prepared.js";
 import { mentions, numberParameters, type Row, rawSession, type Value } from "./session.js";
 import { closeIdle, connect, destroySocket } from "./silence.js";
-import { type AnyStatement, change, statementsFor } from "./statements.js";
+import { change, statementsFor } from "./statements.js";
 import { refuseStrayWrites } from "./strays.js";
 import { ignore } from "./streams.js";
 import { deadline, inTime, NO_TIMEOUT_MS } from "./timeout.js";
@@ -39,7 +39,7 @@ export function fromPg<Pool extends PgPool>(pool: Pool): InboxDatabase<ClientOf<
 
 function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): InboxDatabase<Tx> {
   const statements = statementsFor("postgresql", schema);
-  const execute = (on: Pick<PgPool, "query">, statement: AnyStatement, parameters: Parameters, timeoutMs: number, queryMs = timeoutMs): Promise<number> =>
+  const execute = (on: Pick<PgPool, "query">, statement: Statement, parameters: Parameters, timeoutMs: number, queryMs = timeoutMs): Promise<number> =>
     change(async (name, given) => (await on.query(query(statements[name], given, queryMs))).rowCount, statement, parameters, timeoutMs);
 
   const level = new OwnLevel();

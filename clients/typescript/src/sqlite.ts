@@ -42,6 +42,7 @@ function inbox<Database extends SqliteDatabase>(database: Database, schema?: str
     execute: async (statement, parameters) => run(statements[statement], parameters),
     // A file has no sessions that could outlive their process.
     evict: async () => [],
+    isGone: async () => false,
 
     async transaction(work, signal) {
       // Nobody else can write until it ends, so nobody can take over the message either.

@@ -5,11 +5,10 @@ import type { Dialect, Value } from "./session.js";
 import sqlite from "./sqlite.sql.js";
 import sqlserver from "./sqlserver.sql.js";
 
-export type AnyStatement = Statement | "block" | "forfeit" | "postpone" | "regain";
 /** Only the databases that need them have `regain`, `take`, `evict`, `gone`, `kill`, `name` and `unname`. */
-export type Statements = Record<AnyStatement | "take" | "evict" | "gone" | "kill" | "name" | "unname", string>;
+export type Statements = Record<Statement | "claim" | "take" | "evict" | "gone" | "kill" | "name" | "unname", string>;
 
-const published: Record<Dialect, Record<Statement, string>> = { postgresql, mysql, sqlite, sqlserver };
+const published: Record<Dialect, Partial<Statements>> = { postgresql, mysql, sqlite, sqlserver };
 
 /** The name of a table in SQL. */
 export function tableName(dialect: Dialect, schema: string | undefined, table: string): string {
@@ -30,8 +29,8 @@ export function statementsFor(dialect: Dialect, schema?: string): Statements {
 
 /** Runs a statement for a claimed message. If only the end of the lease was in its way, it gets the lease back and runs it again. */
 export async function change(
-  run: (statement: AnyStatement, parameters: Parameters) => Promise<number>,
-  statement: AnyStatement,
+  run: (statement: Statement, parameters: Parameters) => Promise<number>,
+  statement: Statement,
   parameters: Parameters,
   leaseMs: number,
 ): Promise<number> {

@@ -11,13 +11,7 @@ export function isSuspect(crashes: number, maxCrashes: number): boolean {
 }
 
 export class QuietPeriod {
-  readonly #canPostpone: boolean;
   #begunAt = -Infinity;
-
-  /** An application's own `InboxDatabase` may lack `postpone`. Then only a period without an end keeps suspects apart. */
-  constructor({ canPostpone }: { canPostpone: boolean }) {
-    this.#canPostpone = canPostpone;
-  }
 
   /** Begins one, unless the last one is too recent. */
   request(): void {
@@ -25,6 +19,6 @@ export class QuietPeriod {
   }
 
   get remainingMs(): number {
-    return this.#canPostpone ? Math.max(0, this.#begunAt + QUIET_MS - performance.now()) : Infinity;
+    return Math.max(0, this.#begunAt + QUIET_MS - performance.now());
   }
 }

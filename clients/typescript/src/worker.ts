@@ -13,7 +13,6 @@ import { type Attempt, Places } from "./places.js";
 import { isAboutStatementName, POOLER_ADVICE } from "./prepared.js";
 import { describeError, redact } from "./redact.js";
 import { mentions } from "./session.js";
-import type { AnyStatement } from "./statements.js";
 import { isSuspect, POSTPONE_MS, QuietPeriod } from "./suspects.js";
 import { inTime, TimeoutError } from "./timeout.js";
 import { type InboxTracer, trace } from "./trace.js";
@@ -161,7 +160,7 @@ export class InboxWorker<Tx> {
   /** With `due`, it ends as soon as nothing is due. */
   async #work<Payload>(handler: InboxHandler<Tx, Payload>, stop?: AbortSignal, due?: Tally): Promise<void> {
     const { maxConcurrency, pollIntervalMs, shutdownGraceMs } = this.#options;
-    const quiet = new QuietPeriod({ canPostpone: this.#database.evict !== undefined });
+    const quiet = new QuietPeriod();
     let claimProblem: string | undefined;
     let limit = maxConcurrency;
     let failures = 0;
@@ -241,8 +240,8 @@ export class InboxWorker<Tx> {
       if (isEvicting || places.hasOverdueLease) return;
       isEvicting = true;
       try {
-        const sessions = await untraced(() => this.#database.evict?.({ source, lease_ms: leaseMs }, leaseMs));
-        for (const session of sessions ?? []) this.#log(`ended the session of a lost worker: ${session}`);
+        const sessions = await untraced(() => this.#database.evict({ source, lease_ms: leaseMs }, leaseMs));
+        for (const session of sessions) this.#log(`ended the session of a lost worker: ${session}`);
       } catch (error) {
         this.#log(`cannot end the sessions of lost workers: ${describeError(error)}`);
       }
@@ -304,7 +303,7 @@ export class InboxWorker<Tx> {
   /** Keeps no lease for a handler that may wait for ever on a silent connection. */
   async #renew(row: Row, { id, token, isNamed }: Claim): Promise<boolean> {
     const { leaseMs } = this.#options;
-    if (isNamed && (await this.#database.isGone?.({ id, token }, leaseMs))) throw new Error("the handler's transaction has no session in the database");
+    if (isNamed && (await this.#database.isGone({ id, token }, leaseMs))) throw new Error("the handler's transaction has no session in the database");
     return (await this.#execute("renew", row, { lease_ms: leaseMs })) !== 0;
   }
 
@@ -328,8 +327,6 @@ export class InboxWorker<Tx> {
     let isCompleting = false;
     let timer: NodeJS.Timeout | undefined;
     const timeOut = (limitMs: number): void => {
-      // An application's own `InboxDatabase` may wait for the handler. Then the end of the lease frees the message.
-      if (!this.#database.evict) lease.stopRenewing();
       cancel.abort(new TimeoutError(limitMs));
       this.#log(`message ${row.id}: cancelling a handler at its time limit`);
     };
@@ -403,7 +400,7 @@ export class InboxWorker<Tx> {
     }
   }
 
-  async #settle(statement: AnyStatement, row: Row, parameters: Parameters = {}): Promise<void> {
+  async #settle(statement: Statement, row: Row, parameters: Parameters = {}): Promise<void> {
     try {
       const blocks = statement === "dead" && this.#options.waitForDeadLetters;
       const changed = await this.#execute(blocks ? "block" : statement, row, parameters);
@@ -415,12 +412,12 @@ export class InboxWorker<Tx> {
 
   /** Reports that the loss of a message was no crash. */
   async #forfeit(row: Row): Promise<void> {
-    if (this.#database.evict) await this.#settle("forfeit", row, { crashes: row.crashes });
+    await this.#settle("forfeit", row, { crashes: row.crashes });
   }
 
-  #execute(statement: AnyStatement, row: Row, parameters: Parameters): Promise<number> {
+  #execute(statement: Statement, row: Row, parameters: Parameters): Promise<number> {
     const { leaseMs } = this.#options;
-    return inTime(this.#database.execute(statement as Statement, { id: row.id, token: row.claim_token, ...parameters }, leaseMs), 2 * leaseMs);
+    return inTime(this.#database.execute(statement, { id: row.id, token: row.claim_token, ...parameters }, leaseMs), 2 * leaseMs);
   }
 
   #log(text: string) {

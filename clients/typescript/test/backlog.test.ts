@@ -73,13 +73,13 @@ suite("backlogs", { concurrency: 3, skip: Boolean(process.env.QUEUEBOX_TEST_ONCE
     assert.match(await start({ handleDue: true, maxConcurrency: 1 }).exited(), /due processed: 20$/m);
   });
 
-  testEach("40 busy workers keep order next to one with an earlier claim", ["postgresql"], async ({ database, processes, start }) => {
+  testEach("40 busy workers keep order", ["postgresql"], async ({ database, processes, start }) => {
     await insert(database, Array.from({ length: 400 }, (_, n) => ({ aggregate: `a${(n >> 1) % 12}` })));
     await database.sql("ALTER TABLE effects ADD position serial");
     start({ maxConcurrency: 2 });
     await handled(database, 1);
     processes.start("typescript", database, { maxConcurrency: 2 });
-    processes.start("typescript", database, { maxConcurrency: 2, earlierClaim: true });
+    processes.start("typescript", database, { maxConcurrency: 2 });
     await settled(database, "processed");
     await processes.finish();
     const by = (order: string): Promise<unknown[]> =>

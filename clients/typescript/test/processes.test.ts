@@ -7,14 +7,11 @@ import { effects, everyDatabase, insert, keys, shortLeaseMs, testEach, testToget
 
 suite("worker processes", { concurrency: 4 }, () => {
   testTogether("18 workers of all languages share a source while they are killed", everyDatabase, async ({ database, processes, languages }) => {
-    const start = (language: (typeof languages)[number], earlierClaim = false) => ({
-      victim: processes.start(language, database, { leaseMs: shortLeaseMs, ...(earlierClaim && { earlierClaim }) }),
-      earlierClaim,
-    });
-    const running = [start("typescript", true), ...languages.map((language) => start(language))];
+    const start = (language: (typeof languages)[number]) => processes.start(language, database, { leaseMs: shortLeaseMs });
+    const running = [start("typescript"), ...languages.map(start)];
     let count = 0;
     for (let kill = 0; kill < 3 * languages.length; kill++) {
-      const { victim, earlierClaim } = running.shift() ?? assert.fail();
+      const victim = running.shift() ?? assert.fail();
       const before = victim.messages().length;
       await eventually(`the worker in ${victim.language} begins a message`, async () => {
         if (victim.messages().length > before) return true;
@@ -26,7 +23,7 @@ suite("worker processes", { concurrency: 4 }, () => {
         return false;
       });
       await victim.kill();
-      running.push(start(victim.language, earlierClaim));
+      running.push(start(victim.language));
     }
     await settled(database, "processed");
     await processes.finish();

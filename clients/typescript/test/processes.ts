@@ -22,8 +22,6 @@ export interface Options {
   shutdownGraceMs: number;
   keepOrder?: boolean;
   waitForDeadLetters?: boolean;
-  /** Only in TypeScript: claims with the statement of schema version 16, which users have copied. */
-  earlierClaim?: boolean;
   /** For the worker and for what its handler publishes. */
   schema?: string;
   handlerTimeoutMs?: number;

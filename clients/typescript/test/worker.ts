@@ -1,7 +1,6 @@
 // The worker program of TypeScript, as processes.ts describes it.
 import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -92,12 +91,6 @@ function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<
     (processed) => console.error(`due processed: ${processed}`),
     (error) => console.error(`due failed: ${error}`),
   );
-}
-
-if (options.earlierClaim) {
-  const { default: statements } = await import(`../dist/${kind}.sql.js`);
-  statements.claim = readFileSync(new URL(`earlier-claims/${kind}.sql`, import.meta.url), "utf8").replace(/^--.*\n/gm, "");
-  statements.take = statements.claim;
 }
 
 if (kind === "sqlite") {

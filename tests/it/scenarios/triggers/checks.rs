@@ -2,7 +2,7 @@
 
 use super::*;
 
-on_all!(migrations_are_reported_with_their_repair, triggers_of_an_earlier_build_work_and_are_replaced);
+on_all!(migrations_are_reported_with_their_repair);
 
 const REBUILD: &str = "DROP TABLE orders; CREATE TABLE orders (id INT PRIMARY KEY, status VARCHAR(20), total INT)";
 
@@ -58,26 +58,6 @@ async fn migrations_are_reported_with_their_repair(shop: Shop) {
     let [created] = shop.published().await.try_into().unwrap();
     assert!(created[0] == "sales.created" && created[1] == "sale:1", "{created}");
     shop.repair("Broken", "the table is gone").await;
-}
-
-/// The files are what 8974d1a printed for `orders --columns status`. Never change them.
-async fn triggers_of_an_earlier_build_work_and_are_replaced(shop: Shop) {
-    shop.create_orders().await;
-    let script = match shop.world.db.kind {
-        Kind::Postgres => include_str!("earlier/postgres.sql"),
-        Kind::Mysql => include_str!("earlier/mysql.sql"),
-        _ => include_str!("earlier/sqlite.sql"),
-    };
-    shop.run(&script.replace("`shop`", &format!("`{}`", shop.database()))).await.unwrap();
-    let messages = async || {
-        let writes = "INSERT INTO orders VALUES (1, 'new', 2); UPDATE orders SET status = 'paid'; DELETE FROM orders";
-        shop.world.db.execute(writes).await;
-        shop.published().await
-    };
-    let (before, doctor) = (messages().await, shop.world.command(&["doctor"]).await.1);
-    assert!(doctor.contains("warning  trigger orders: an earlier build"), "{doctor}");
-    shop.repair("Outdated", "an earlier build").await;
-    assert_eq!((before.len(), messages().await), (3, before));
 }
 
 #[tokio::test]

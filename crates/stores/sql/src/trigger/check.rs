@@ -181,13 +181,7 @@ fn trigger_problems(catalog: &Catalog, id: &Id, table: &Table, publication: &Pub
     }
     let from_catalog = [(Broken, first.defect.clone()), (Outdated, first.drawback.clone())];
     problems.extend(from_catalog.into_iter().filter(|(_, text)| !text.is_empty()));
-    let (mark, drawbacks) = dialect.earlier;
-    if triggers.len() >= dialect.purposes.len() && !triggers.iter().any(|trigger| trigger.body.contains(mark)) {
-        problems.push((
-            Outdated,
-            format!("an earlier build has printed its triggers: {drawbacks}, and no worker notices their loss"),
-        ));
-    } else if publication.record.is_none() {
+    if publication.record.is_none() {
         let text = "its record is gone, so no worker checks its triggers (repeat any --key-from and --key-prefix)";
         problems.push((Outdated, text.into()));
     }

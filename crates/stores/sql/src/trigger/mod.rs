@@ -55,8 +55,6 @@ pub struct Dialect {
     gaps: &'static str,
     /// How the names of a table's triggers end.
     purposes: &'static [&'static str],
-    /// A text that triggers lack if they are from before there were records, and what is wrong with those.
-    earlier: (&'static str, &'static str),
     is_same_name: fn(&str, &str) -> bool,
     /// What to do about a table that is not found.
     hint: &'static str,

@@ -53,7 +53,6 @@ pub const DIALECT: Dialect = Dialect {
     triggers: TRIGGERS,
     gaps: GAPS,
     purposes: &["insert", "update", "delete"],
-    earlier: ("HANDLER FOR", "a restored copy publishes into the original's outbox, a changed column fails all writes"),
     is_same_name: str::eq_ignore_ascii_case,
     hint: "write NAME or DATABASE.NAME, and grant SELECT on it to the user in the manifest",
     new_id: "UUID()",

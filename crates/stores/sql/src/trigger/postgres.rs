@@ -105,7 +105,6 @@ pub const DIALECT: Dialect = Dialect {
     triggers: TRIGGERS,
     gaps: GAPS,
     purposes: &["publish"],
-    earlier: ("lastval()", "they make lastval() return a wrong id, unpublished columns slow all writes"),
     is_same_name: str::eq,
     hint: "write NAME or SCHEMA.NAME, in the case that the database has",
     new_id: "gen_random_uuid()",
