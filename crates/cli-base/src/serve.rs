@@ -21,7 +21,7 @@ use queuebox_core::ports::{Source, Store};
 use queuebox_engine::{
     inbox::intake::WebhookReplay,
     metrics::Metrics,
-    worker::{Worker, WorkerConfig, health::HealthOptions, lease_manager::fresh_seed, spawn_until},
+    worker::{Worker, WorkerConfig, lease_manager::fresh_seed, protocols::HealthOptions, spawn_until},
 };
 use queuebox_http::DataPort;
 use tokio::{

@@ -13,7 +13,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     late::{LateMessages, Obstacle},
-    worker::health::recorded_late_messages,
+    worker::peers::recorded_late_messages,
 };
 
 use super::{is_pull, table_of};

@@ -1,6 +1,6 @@
 //! A new worker becomes ready only when it can do what the running workers do. Kubernetes keeps those until then.
 //!
-//! The [engine](queuebox_engine::worker::health) makes that comparison through the database. Workers call each other
+//! The [engine](queuebox_engine::worker::protocols) makes that comparison through the database. Workers call each other
 //! only where the database cannot tell: if they use other [`tables`].
 
 pub(super) mod checks;
@@ -14,7 +14,7 @@ use queuebox_admin::StartupRouter;
 use queuebox_engine::{
     config::RelayConfig,
     lease::Admission,
-    worker::{Worker, health::Verdicts},
+    worker::{Worker, protocols::Verdicts},
 };
 
 use super::{Prepared, STOPPED_EARLY, address::AddressWatch};

@@ -1,4 +1,4 @@
-//! What a worker may do with messages before it has passed its [rollout check](crate::worker::health).
+//! What a worker may do with messages before it has passed its [rollout check](crate::worker::protocols).
 //!
 //! > A worker on trial makes no dead letter, and drops only what the routes of the running workers drop too.
 //!

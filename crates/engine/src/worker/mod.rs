@@ -14,9 +14,10 @@ mod context;
 mod coordination;
 mod count_pace;
 mod hazards;
-pub mod health;
 pub mod lease_manager;
 mod maintenance;
+pub mod peers;
+pub mod protocols;
 pub(crate) mod shares;
 mod source_history;
 mod source_lease;
@@ -44,8 +45,8 @@ use tokio_util::sync::CancellationToken;
 use self::{
     context::Context,
     coordination::Coordinator,
-    health::{HealthMonitor, HealthOptions, WithNetwork},
     lease_manager::{LeaseManager, Statements},
+    protocols::{FigureCounter, HealthOptions, Protocols, WithNetwork},
     survey::OutboxSurvey,
     view::Findings,
     watchdog::ForwardWatchdog,
@@ -202,12 +203,12 @@ impl Worker {
         let time_at_cpu_limit = health.time_at_cpu_limit.clone();
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
         let findings = Findings::new(&metrics);
-        let health = HealthMonitor::new(
+        let health = Protocols::new(
             config.relay.clone(),
             health,
             dispatcher.clone(),
             findings.surveyed.subscribe(),
-            health::Figures::new(metrics.clone(), findings.rejected.clone()),
+            FigureCounter::new(metrics.clone(), findings.rejected.clone()),
         );
         let (state, lease) = watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
         let dispatching = Dispatcher::new(dispatcher::Parts {

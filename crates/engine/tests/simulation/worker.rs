@@ -26,7 +26,7 @@ use queuebox_engine::{
     inbox::intake::AdmissionLimits,
     metrics::Metrics,
     outbox::SharedLimit,
-    worker::{Worker, WorkerConfig, health::HealthOptions},
+    worker::{Worker, WorkerConfig, protocols::HealthOptions},
 };
 use tokio::time::{Instant, sleep};
 

@@ -23,7 +23,8 @@ const LAYERS: &[&[&str]] = &[
 /// The parts of `worker`. Each may import only those of earlier lines, and nothing that `worker/mod.rs` itself has.
 const WORKER_LAYERS: &[&[&str]] = &[
     &["coordination", "count_pace", "hazards", "shares", "source_lease", "surveyed"],
-    &["health"],
+    &["peers"],
+    &["protocols"],
     &["maintenance"],
     &["context"],
     &["lease_manager", "watchdog"],
@@ -138,8 +139,8 @@ mod tests {
         let source = "use super::{shares::Workers, lease_manager::Parts,};
             use crate::{config::RelayConfig, worker::Backlog};
             #[cfg(test)] mod tests { use super::Health; }";
-        let of_worker = "worker::health must not import worker::Backlog";
-        let of_user = "worker::health must not import worker::lease_manager";
+        let of_worker = "worker::protocols must not import worker::Backlog";
+        let of_user = "worker::protocols must not import worker::lease_manager";
         assert_eq!(violations_in_worker("health", 0, source), [of_worker, of_user]);
         assert_eq!(violations_in_worker("health", 1, source), [of_worker]);
         assert_eq!(violations_in_worker("health", 1, "use super::super::lease_manager;"), [of_user]);

@@ -12,7 +12,10 @@ use queuebox_catalog::Catalog;
 use queuebox_core::{Fault, redact::redact};
 use queuebox_engine::{
     config::RelayConfig,
-    worker::health::{CHECK_MAX, ConnectionCheck, Connector},
+    worker::{
+        peers::Connector,
+        protocols::{CHECK_MAX, ConnectionCheck},
+    },
 };
 use tokio::time::timeout;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use queuebox_api::status::WorkerStatus;
 use queuebox_core::ports::{Scope, Store, lanes::LaneOwnership};
-use queuebox_engine::worker::health::Verdicts;
+use queuebox_engine::worker::protocols::Verdicts;
 use tokio::time::Instant;
 
 use super::{moving, others::OtherWorkers};

@@ -1,4 +1,4 @@
-//! Records what becomes of messages, for the [comparison](crate::worker::health) with other workers.
+//! Records what becomes of messages, for the [comparison](crate::worker::protocols) with other workers.
 
 use queuebox_core::{
     Fault, FaultCode,

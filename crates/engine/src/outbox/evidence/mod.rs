@@ -1,4 +1,4 @@
-//! What the deliveries of a worker show, for its [comparison](crate::worker::health) with other workers.
+//! What the deliveries of a worker show, for its [comparison](crate::worker::protocols) with other workers.
 //!
 //! The types in this file are a part of the record that workers of other releases read. Add fields, but never change one.
 

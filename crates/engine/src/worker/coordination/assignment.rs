@@ -38,7 +38,7 @@ pub struct Me<'a> {
     pub lane_hash: &'a str,
     /// 64, or 1.
     pub lane_count: u8,
-    /// The workers that stop or have [stepped aside](crate::worker::health), and so have no share.
+    /// The workers that stop or have [stepped aside](crate::worker::protocols), and so have no share.
     pub aside: &'a [String],
 }
 

@@ -21,7 +21,7 @@ use crate::{
     outbox::{Share, dispatcher::Command, evidence::consensus::Consensus},
     worker::{
         coordination::{Response, Statement, TableSurvey},
-        health::HealthMonitor,
+        protocols::Protocols,
     },
 };
 
@@ -35,7 +35,7 @@ pub struct Statements {
     pub metrics: Arc<Metrics>,
     pub commands: mpsc::UnboundedSender<Command>,
     pub state: watch::Sender<LeaseState>,
-    pub health: HealthMonitor,
+    pub health: Protocols,
     pub former: Option<Former>,
     /// What the dispatcher was last told.
     pub pauses: Vec<Pause>,

@@ -13,7 +13,7 @@ use queuebox_core::{
 use queuebox_engine::{
     config::{BreakerSettings, OutboxSettings},
     lease::Admission,
-    worker::{Worker, health::HealthOptions},
+    worker::{Worker, protocols::HealthOptions},
 };
 use rand::{
     RngExt, SeedableRng,

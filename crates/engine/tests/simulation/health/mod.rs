@@ -26,7 +26,7 @@ use queuebox_core::{
 use queuebox_engine::{
     config::{BreakerSettings, DestinationConfig, OutboxSettings},
     lease::{Admission, HealthState},
-    worker::{Worker, health::HealthOptions},
+    worker::{Worker, protocols::HealthOptions},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;

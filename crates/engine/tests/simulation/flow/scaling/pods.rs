@@ -15,7 +15,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{BatchConfig, BreakerSettings, OutboxSettings, Rate, RelayConfig},
-    worker::{Worker, health::HealthOptions},
+    worker::{Worker, protocols::HealthOptions},
 };
 use rand::{RngExt, rngs::StdRng};
 use tokio::time::{Instant, sleep, sleep_until};

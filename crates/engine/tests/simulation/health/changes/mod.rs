@@ -15,7 +15,7 @@ use std::{
 use queuebox_core::message::State;
 use queuebox_engine::{
     lease::Admission,
-    worker::{Worker, health::HealthOptions},
+    worker::{Worker, protocols::HealthOptions},
 };
 use rand::RngExt;
 use tokio::time::{Instant, sleep};

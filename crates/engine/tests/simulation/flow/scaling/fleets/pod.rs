@@ -18,7 +18,7 @@ use queuebox_engine::{
     inbox::{forward, intake::SourceConfig},
     metrics::Metrics,
     retention::TableRetention,
-    worker::{Worker, WorkerConfig, health::HealthOptions, spawn_until},
+    worker::{Worker, WorkerConfig, protocols::HealthOptions, spawn_until},
 };
 use tokio::{task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;

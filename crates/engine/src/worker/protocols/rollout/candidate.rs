@@ -14,9 +14,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    Decision,
-    obstacles::{Obstacles, Subject},
-    record::{Connector, Health},
+    objections::{Obstacles, Subject},
     verdicts::Verdict,
 };
 use crate::{
@@ -24,6 +22,10 @@ use crate::{
     outbox::{
         evidence::{Connection, Deliveries, Digest, Evidence, endings::TrialResults, routes::RouteChange},
         trial::NonDelivery,
+    },
+    worker::{
+        peers::{Connector, WorkerRecord},
+        protocols::serving::Decision,
     },
 };
 
@@ -42,8 +44,8 @@ const ABSENCE_MAX: Duration = Duration::from_secs(120);
 /// What a candidate knows about itself, in addition to its record.
 #[derive(Clone, Copy)]
 pub struct Situation<'a> {
-    pub own: &'a Health,
-    pub others: &'a [&'a Health],
+    pub own: &'a WorkerRecord,
+    pub others: &'a [&'a WorkerRecord],
     pub routes: &'a RouteChange,
     pub results: &'a TrialResults,
     pub stored: Option<&'a Verdict>,
@@ -80,12 +82,12 @@ enum Phase {
 }
 
 impl Situation<'_> {
-    pub fn running(&self) -> impl Iterator<Item = &Health> {
-        self.others.iter().copied().filter(|it| !it.is_candidate)
+    pub fn running(&self) -> impl Iterator<Item = &WorkerRecord> {
+        self.others.iter().copied().filter(|it| !it.rollout.is_candidate)
     }
 
     /// The other workers of its template.
-    pub fn twins(&self) -> impl Iterator<Item = &Health> {
+    pub fn twins(&self) -> impl Iterator<Item = &WorkerRecord> {
         self.others.iter().copied().filter(|it| it.has_template_of(self.own))
     }
 
@@ -94,17 +96,17 @@ impl Situation<'_> {
     }
 
     pub fn delivered_by_others(&self) -> impl Iterator<Item = &String> {
-        self.running().flat_map(Health::delivered_topics)
+        self.running().flat_map(WorkerRecord::delivered_topics)
     }
 
     /// Workers learn of a pause at different times, so one of them is enough.
     pub fn is_paused(&self, destination: &Connector) -> bool {
-        self.running().chain([self.own]).any(|it| it.paused.contains_key(destination))
+        self.running().chain([self.own]).any(|it| it.findings.paused.contains_key(destination))
     }
 
     /// Whether a check is outstanding that could reveal an obstacle.
     fn awaits_check(&self) -> bool {
-        self.own.connectors.iter().any(|(connector, own)| {
+        self.own.findings.connectors.iter().any(|(connector, own)| {
             let is_excused = self.running_shows(connector, Evidence::cannot_connect);
             let is_compared = self.running_shows(connector, |_| true)
                 || (self.is_interrupted && own.connection == Connection::Unknown);
@@ -128,7 +130,7 @@ impl Candidate {
     }
 
     pub fn decide(&mut self, situation: &Situation<'_>) -> (Decision, Admission) {
-        if situation.twins().any(|it| !it.is_candidate) {
+        if situation.twins().any(|it| !it.rollout.is_candidate) {
             return (Decision::default(), Admission::Admitted);
         }
         let takes_over = self.compared_at.is_none() && situation.stored.is_some();
@@ -172,9 +174,9 @@ impl Candidate {
     /// Those of these destinations at which messages have failed. A twin counts too, because it may soon have an obstacle.
     fn failing<'a>(&'a self, situation: &'a Situation<'_>) -> impl Iterator<Item = &'a Connector> {
         let fails = |it: &Evidence| it.deliveries == Deliveries::Fail;
-        let all = situation.own.destinations().chain(&situation.own.paused);
+        let all = situation.own.destinations().chain(&situation.own.findings.paused);
         all.filter(move |(destination, own)| {
-            let fails_for = |twin: &Health| twin.evidence(destination).is_some_and(fails);
+            let fails_for = |twin: &WorkerRecord| twin.evidence(destination).is_some_and(fails);
             self.is_open(destination, own, situation) && (fails(own) || situation.twins().any(fails_for))
         })
         .map(|(destination, _)| destination)
@@ -196,9 +198,9 @@ impl Candidate {
     /// Once this worker is ready, the others of its template follow. So it must not overrule one that knows more.
     fn is_done(&self, situation: &Situation<'_>) -> bool {
         let is_trial_over = || self.has_trial_lasted(self.failing(situation).next().is_some(), situation.now);
-        situation.twins().all(|it| it.withheld.is_empty())
+        situation.twins().all(|it| it.rollout.withheld.is_empty())
             && (!self.awaits_messages(situation)
-                || (is_trial_over() && situation.twins().all(|it| it.trouble.is_none())))
+                || (is_trial_over() && situation.twins().all(|it| it.standing.trouble.is_none())))
     }
 
     fn has_trial_lasted(&self, is_long: bool, now: Duration) -> bool {
@@ -214,7 +216,7 @@ impl Candidate {
         let is_needed =
             |to| !situation.is_paused(to) && !situation.running_shows(to, |it| it.deliveries == Deliveries::Succeed);
         // The running workers end the messages of a twin only when no worker with newer routes has lanes.
-        let twin_awaits_answer = situation.twins().any(|it| it.is_aside && !it.withheld.is_empty());
+        let twin_awaits_answer = situation.twins().any(|it| it.standing.is_aside && !it.rollout.withheld.is_empty());
         let pause = if situation.have_secrets_changed || (self.obstacles.is_empty() && !twin_awaits_answer) {
             Duration::ZERO
         } else if refused().any(is_needed) {

@@ -16,10 +16,13 @@ use std::{
 
 use queuebox_core::blame::Part;
 
-use super::{candidate::Situation, record::Connector, verdicts::Verdict};
-use crate::outbox::{
-    evidence::{Connection, Deliveries, Digest, Evidence, attempts::TOPICS_MAX, digest, endings::MESSAGES_MAX},
-    trial::NonDelivery,
+use super::{candidate::Situation, verdicts::Verdict};
+use crate::{
+    outbox::{
+        evidence::{Connection, Deliveries, Digest, Evidence, attempts::TOPICS_MAX, digest, endings::MESSAGES_MAX},
+        trial::NonDelivery,
+    },
+    worker::peers::Connector,
 };
 
 const CONFIRMED_AFTER: Duration = Duration::from_secs(15);
@@ -186,8 +189,10 @@ impl Obstacles {
             self.add_endings(situation);
         }
         let elapsed = situation.now - std::mem::replace(&mut self.updated_at, situation.now);
-        let has_handed_back = !is_on_trial && situation.twins().all(|it| it.is_aside);
-        let failed = situation.running().flat_map(|it| it.also_failed.iter().map(digest).chain(it.also_ended.clone()));
+        let has_handed_back = !is_on_trial && situation.twins().all(|it| it.standing.is_aside);
+        let failed = situation
+            .running()
+            .flat_map(|it| it.findings.also_failed.iter().map(digest).chain(it.rollout.also_ended.clone()));
         let failed: BTreeSet<Digest> = failed.collect();
         for (subject, mut obstacle) in std::mem::take(&mut self.open) {
             if self.has_succeeded(&subject, situation) {
@@ -227,7 +232,7 @@ impl Obstacles {
                 // One destination of a fan-out does not speak for another, which may also be paused.
                 let of_topic = results.deliveries.iter().filter(|(key, _)| key.0 == *topic);
                 let is_delivered = of_topic.map(|(_, is_delivered)| *is_delivered).min() == Some(true);
-                let is_paused = own.paused.keys().any(|it| routes.may_send(topic, it.name()));
+                let is_paused = own.findings.paused.keys().any(|it| routes.may_send(topic, it.name()));
                 self.has_recovered || (is_delivered && !is_paused)
             }
         }
@@ -239,7 +244,7 @@ impl Obstacles {
         let own = situation.own;
         self.open.retain(|subject, _| !matches!(subject, Subject::Stored(_)));
         let mut known = Vec::from_iter(self.open.keys().cloned().chain([Subject::Routes]));
-        for connector in own.connectors.keys().chain(own.paused.keys()) {
+        for connector in own.findings.connectors.keys().chain(own.findings.paused.keys()) {
             known.extend([Subject::Connection(connector.clone()), Subject::Deliveries(connector.clone())]);
         }
         for topic in
@@ -259,7 +264,7 @@ impl Obstacles {
 
     fn add_failures(&mut self, situation: &Situation<'_>) {
         let lost = situation.running().find_map(|other| {
-            let routes = situation.routes.since(other.routes.clone());
+            let routes = situation.routes.since(other.rollout.routes.clone());
             other.delivered_topics().find(|topic| routes.loses(topic))
         });
         if let Some(topic) = lost {
@@ -271,7 +276,7 @@ impl Obstacles {
                 ..Obstacle::default()
             });
         }
-        for (connector, own) in &situation.own.connectors {
+        for (connector, own) in &situation.own.findings.connectors {
             if let Connection::Fails(reason) = &own.connection
                 && let Some(obstacle) = self.suspect(Subject::Connection(connector.clone()), situation)
             {

@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
-use super::{
-    Decision,
-    record::{Connector, Health},
+use crate::{
+    outbox::evidence::{Connection, Deliveries, Evidence},
+    worker::peers::{Connector, WorkerRecord},
 };
-use crate::outbox::evidence::{Connection, Deliveries, Evidence};
 
 /// Only messages show whether a receiver accepts this worker again. A try delays them, so it is rare.
 const RETRY_REFUSED_AFTER: Duration = Duration::from_secs(300);
@@ -18,6 +17,15 @@ const DOUBLINGS_MAX: u32 = 3;
 const NAMED_AFTER: Duration = Duration::from_secs(10);
 /// After this long with lanes, earlier trouble no longer counts.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(3_600);
+
+/// Whether a worker wants lanes now.
+#[derive(Default)]
+pub struct Decision {
+    pub is_aside: bool,
+    pub trouble: Option<String>,
+    /// The worker gets lanes again, and its earlier failures no longer count.
+    pub tries_again: bool,
+}
 
 #[derive(Default)]
 pub struct Serving {
@@ -49,16 +57,17 @@ impl Serving {
     /// `has_just_failed` tells whether an attempt at a destination has failed within the last seconds.
     pub fn decide(
         &mut self,
-        own: &Health,
-        others: &[&Health],
+        own: &WorkerRecord,
+        others: &[&WorkerRecord],
         has_just_failed: impl Fn(&Connector) -> bool,
         patience: Duration,
         now: Duration,
     ) -> Decision {
-        let serving: Vec<&Health> = others.iter().copied().filter(|it| !it.is_aside && !it.is_candidate).collect();
+        let serving: Vec<&WorkerRecord> =
+            others.iter().copied().filter(|it| !it.standing.is_aside && !it.rollout.is_candidate).collect();
         if let Some(cause) = &self.aside_for {
             let (delay, trouble) = (self.delay_of_return(cause, own, &serving, patience), cause.describe());
-            let fails_too = |id: &String| serving.iter().any(|it| it.also_failed.contains(id));
+            let fails_too = |id: &String| serving.iter().any(|it| it.findings.also_failed.contains(id));
             let is_of_messages =
                 |it: &Evidence| it.refusal.as_ref().is_some_and(|it| it.messages.iter().all(fails_too));
             if cause.is_refusal && own.shows(&cause.destination, is_of_messages) {
@@ -71,7 +80,7 @@ impl Serving {
             return Decision { tries_again: true, ..Decision::default() };
         }
         let is_excused = self.excused_at.is_some_and(|at| now < at + RETRY_REFUSED_AFTER);
-        let against = |other: &&Health| disadvantage(own, other).filter(|it| !(it.is_refusal && is_excused));
+        let against = |other: &&WorkerRecord| disadvantage(own, other).filter(|it| !(it.is_refusal && is_excused));
         let trouble = serving.iter().find_map(against).map(|it| it.describe());
         self.trouble_since = trouble.as_ref().map(|_| self.trouble_since.unwrap_or(now));
         let trouble = trouble.filter(|_| self.trouble_since.is_some_and(|since| now >= since + NAMED_AFTER));
@@ -90,12 +99,12 @@ impl Serving {
     fn delay_of_return(
         &self,
         cause: &Disadvantage,
-        own: &Health,
-        serving: &[&Health],
+        own: &WorkerRecord,
+        serving: &[&WorkerRecord],
         patience: Duration,
     ) -> Option<Duration> {
         let is_needed = serving.iter().all(|other| disadvantage(other, own).is_some_and(|it| !it.is_refusal));
-        let Some(evidence) = own.connectors.get(&cause.destination).filter(|_| !is_needed) else {
+        let Some(evidence) = own.findings.connectors.get(&cause.destination).filter(|_| !is_needed) else {
             return Some(patience);
         };
         let others_fail = serving.iter().all(|it| it.shows(&cause.destination, |it| it.deliveries == Deliveries::Fail));
@@ -116,9 +125,9 @@ impl Disadvantage {
 }
 
 /// Compares connections with connections, and deliveries with deliveries.
-fn disadvantage(worker: &Health, other: &Health) -> Option<Disadvantage> {
+fn disadvantage(worker: &WorkerRecord, other: &WorkerRecord) -> Option<Disadvantage> {
     worker.destinations().find_map(|(destination, here)| {
-        let there = other.connectors.get(destination).filter(|it| !it.is_broken())?;
+        let there = other.findings.connectors.get(destination).filter(|it| !it.is_broken())?;
         let (reason, is_refusal) = match (&here.connection, &here.refusal) {
             (Connection::Fails(reason), _) => there.connects().then_some((reason, false))?,
             (_, Some(refusal)) if refusal.is_widespread && there.is_reliable => (&refusal.reason, true),
@@ -129,6 +138,6 @@ fn disadvantage(worker: &Health, other: &Health) -> Option<Disadvantage> {
 }
 
 /// Whether every destination that is broken for `worker` is broken for `other` too.
-fn is_no_worse(worker: &Health, other: &Health) -> bool {
+fn is_no_worse(worker: &WorkerRecord, other: &WorkerRecord) -> bool {
     worker.destinations().all(|(destination, it)| !it.is_broken() || other.shows(destination, Evidence::is_broken))
 }

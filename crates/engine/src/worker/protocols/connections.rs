@@ -7,10 +7,10 @@ use futures::FutureExt as _;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::record::Connector;
 use crate::{
     config::RelayConfig,
     outbox::{endpoints::Directories, evidence::Connection},
+    worker::peers::Connector,
 };
 
 /// The time limit of a check.

@@ -4,15 +4,12 @@
 //!
 //! Each move of a lane raises its term by one. So a worker with other routes leaves a gap.
 
-use std::collections::BTreeMap;
-
 use queuebox_core::{
     Lane, LaneSet,
     ports::lanes::{IN_RECOVERY, LaneOwnership},
 };
 
-/// For each lane of the outbox, the last term in which it is known to be checked.
-pub type CheckedTerms = BTreeMap<Lane, i64>;
+use crate::worker::peers::CheckedTerms;
 
 /// Joins what the workers with the same routes know. `own` has the lanes that the worker `name` has checked itself.
 /// Also returns the lanes that need no check if this worker starts on them now.

@@ -40,7 +40,7 @@ pub struct Verdicts {
 }
 
 impl Verdicts {
-    /// `template` is that of [`HealthOptions`](super::HealthOptions).
+    /// `template` is that of [`HealthOptions`](crate::worker::protocols::HealthOptions).
     pub fn new(config: &RelayConfig, template: &str) -> Self {
         let (number, hash) = config.config_version.split_once('/').unwrap_or_default();
         let own = Rollout(digest(template), digest(hash), number.parse().unwrap_or(0));

@@ -1,0 +1,78 @@
+//! The records through which the workers of a Relay know of each other. This module reads them, and decides nothing.
+
+mod record;
+
+use std::collections::BTreeMap;
+
+use queuebox_core::ports::lanes::{LaneOwnership, WorkerRow};
+
+pub use self::record::Connector;
+pub(super) use self::record::{CheckedTerms, Delays, Figures, Findings, RolloutSection, Standing, WorkerRecord};
+use crate::{config::RelayConfig, late::LateMessages, outbox::evidence::Evidence};
+
+/// The records of the Relay's other live workers.
+#[derive(Default)]
+pub(super) struct Peers {
+    /// By worker. The text tells whether a record has to be parsed again.
+    records: BTreeMap<String, (String, WorkerRecord)>,
+    /// A running worker of the last survey is gone.
+    pub has_lost_one: bool,
+}
+
+impl Peers {
+    pub fn read(&mut self, survey: &LaneOwnership, own_name: &str, config: &RelayConfig) {
+        let mut before = std::mem::take(&mut self.records);
+        let record_of = |row: &WorkerRow| Some((row.health.clone()?, parse(row.health.as_ref()?, config)?));
+        let is_peer = |row: &&WorkerRow| row.live && row.relay_uid == config.relay_uid && row.worker != own_name;
+        for row in survey.workers.iter().filter(is_peer) {
+            let known = before.remove(&row.worker).filter(|(text, _)| Some(text) == row.health.as_ref());
+            self.records.extend(known.or_else(|| record_of(row)).map(|record| (row.worker.clone(), record)));
+        }
+        self.has_lost_one = before.values().any(|(_, it)| !it.rollout.is_candidate);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    pub fn named(&self) -> impl Iterator<Item = (&str, &WorkerRecord)> {
+        self.records.iter().map(|(name, (_, record))| (name.as_str(), record))
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &WorkerRecord> {
+        self.records.values().map(|(_, record)| record)
+    }
+
+    /// Those whose routes have the same hash as those of the worker `name`.
+    pub fn with_routes_of(&self, survey: &LaneOwnership, name: &str) -> impl Iterator<Item = &WorkerRecord> {
+        let hash = |name: &str| survey.workers.iter().find(|it| it.worker == name)?.config.rsplit('/').next();
+        self.named().filter(move |(other, _)| hash(other) == hash(name)).map(|(_, record)| record)
+    }
+
+    /// Those that have passed their rollout check.
+    pub fn running(&self) -> impl Iterator<Item = &WorkerRecord> {
+        self.all().filter(|it| !it.rollout.is_candidate)
+    }
+}
+
+/// Returns the late messages in the records of all live workers.
+pub fn recorded_late_messages(survey: &LaneOwnership) -> Vec<LateMessages> {
+    let texts = survey.workers.iter().filter(|it| it.live).filter_map(|it| it.health.as_deref());
+    texts.filter_map(|text| serde_json::from_str::<Delays>(text).ok()).flat_map(|it| it.late).collect()
+}
+
+/// Reads a record, and gives renamed Destinations their current names.
+///
+/// A renamed Destination must still connect. Its deliveries are not compared, because workers with the former name could
+/// not deliver the rows that a trial has given the new one.
+pub(super) fn parse(text: &str, config: &RelayConfig) -> Option<WorkerRecord> {
+    let mut record: WorkerRecord = serde_json::from_str(text).ok()?;
+    let connectors = &mut record.findings.connectors;
+    for (former, current) in config.routes.iter().flat_map(|route| &route.former_names) {
+        if let Some(Evidence { connection, .. }) = connectors.remove(&Connector::Destination(former.clone())) {
+            let evidence = Evidence { connection, is_unproven: true, is_renamed: true, ..Evidence::default() };
+            connectors.insert(Connector::Destination(current.clone()), evidence);
+        }
+    }
+    Some(record)
+}
