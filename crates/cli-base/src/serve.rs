@@ -5,6 +5,7 @@ mod allocators;
 mod database;
 mod kept_secrets;
 pub(crate) mod migration;
+mod old_workers;
 mod ports;
 mod reload;
 mod rollout;
@@ -167,7 +168,9 @@ async fn start(loaded: Loaded, options: &RunOptions, signals: &mut Signals) -> a
         if *waits_for_secrets {
             secrets::wait(relay, references, secrets, &ports.startup).await;
         }
-        database::open(relay, secrets, &ports.startup, *waits_for_secrets, tables.as_mut()).await
+        let usable = database::open(relay, secrets, &ports.startup, *waits_for_secrets, tables.as_mut()).await?;
+        old_workers::wait_for_their_end(&*usable.database.store, &parts.worker.relay.relay_uid, &ports.startup).await;
+        anyhow::Ok(usable)
     };
     let database = tokio::select! {
         database = opening => database?,

@@ -740,6 +740,9 @@ async fn renamed_tables_get_the_current_shared_tables() {
     for dump in ["a2c93e5/postgres.sql", "a2c93e5/sqlite.sql", "f721e7e/mysql.sql"] {
         let release = Release { settings: "migrate: Manual, outboxTableName: letters, ", ..Release::load(dump).await };
         release.world.db.execute("ALTER TABLE outbox RENAME TO letters").await;
+        if dump.starts_with("f721e7e") {
+            release.world.db.execute("UPDATE queuebox_pause SET scope = 'letters'").await;
+        }
         release.refusal().await;
         assert!(release.run(&["migrate", "--print"]).await.contains("health"));
         assert!(release.run(&["migrate"]).await.contains("queuebox_* are up to date"));
@@ -747,6 +750,25 @@ async fn renamed_tables_get_the_current_shared_tables() {
         let worker = release.start().await;
         release.is_delivered("letters").await;
         release.pauses(&worker).await;
+        release.finish(worker).await;
+    }
+}
+
+/// The workers in the dumps were killed. Here their leases go on, as if they still ran.
+#[tokio::test]
+async fn a_worker_waits_for_the_end_of_workers_that_are_too_old() {
+    for dump in ["a2c93e5/postgres.sql", "e4ba603/postgres.sql"] {
+        let release = Release::load(dump).await;
+        let db = &release.world.db;
+        db.execute("UPDATE queuebox_worker SET lease_expires_at = now() + interval '1 hour'").await;
+        let old = db.count("SELECT count(*) FROM queuebox_worker").await;
+        let worker = release.spawn();
+        worker.process.wait_output("too old to run next to this release; stop all old workers", PATIENCE).await;
+        assert_eq!(worker.get("/readyz").await.status, 503);
+        assert_eq!(db.count("SELECT count(*) FROM queuebox_worker").await, old);
+        db.execute("UPDATE queuebox_worker SET lease_expires_at = now()").await;
+        worker.ready().await;
+        release.is_delivered("outbox").await;
         release.finish(worker).await;
     }
 }

@@ -119,12 +119,13 @@ mod stand_by_takes_over {
         let world = World::on(kind).await.short_lease();
         world.migrate().await;
         let token = "'33333333-3333-4333-8333-333333333333'";
+        let record = format!("'{}'", json!({"release": env!("CARGO_PKG_VERSION")}));
         let lease = world.db.in_seconds(3600);
         world
             .db
             .execute(&format!(
-                "INSERT INTO queuebox_worker (worker, token, relay_uid, config, lane_hash, lease_expires_at) \
-                 VALUES ('elder', {token}, 'local/default/shop', '1/x', 'elder/8', {lease})"
+                "INSERT INTO queuebox_worker (worker, token, relay_uid, config, lane_hash, health, lease_expires_at) \
+                 VALUES ('elder', {token}, 'local/default/shop', '1/x', 'elder/8', {record}, {lease})"
             ))
             .await;
         world.db.execute("DELETE FROM queuebox_lane").await;

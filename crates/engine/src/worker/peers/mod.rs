@@ -1,13 +1,15 @@
 //! The records through which the workers of a Relay know of each other. This module reads them, and decides nothing.
 
 mod record;
+mod releases;
 
 use std::collections::BTreeMap;
 
 use queuebox_core::ports::lanes::{LaneOwnership, WorkerRow};
 
-pub use self::record::Connector;
 pub(super) use self::record::{CheckedTerms, Delays, Figures, Findings, RolloutSection, Standing, WorkerRecord};
+pub(super) use self::releases::RELEASE;
+pub use self::{record::Connector, releases::too_old_worker};
 use crate::{config::RelayConfig, late::LateMessages, outbox::evidence::Evidence};
 
 /// The records of the Relay's other live workers.

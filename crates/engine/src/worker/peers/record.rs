@@ -25,6 +25,9 @@ pub type CheckedTerms = BTreeMap<Lane, i64>;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkerRecord {
+    /// The version of its program. Records of 0.3 and earlier have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
     #[serde(flatten)]
     pub findings: Findings,
     #[serde(flatten)]
@@ -43,7 +46,7 @@ pub struct WorkerRecord {
     pub figures: Figures,
     #[serde(flatten)]
     pub delays: Delays,
-    /// Workers of 0.3 rest only next to workers that set this.
+    /// Workers of 0.3 rest only next to workers that set this, and their records are known by it. Release 0.5 deletes it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wakes_others: bool,
 }

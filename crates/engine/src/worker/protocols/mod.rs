@@ -40,7 +40,7 @@ use self::{
     serving::{Decision, Serving},
 };
 use super::{
-    peers::{Connector, Peers, RolloutSection, Standing, WorkerRecord},
+    peers::{Connector, Peers, RELEASE, RolloutSection, Standing, WorkerRecord},
     shares::Workers,
     surveyed::Surveyed,
 };
@@ -121,6 +121,7 @@ impl Protocols {
         let own = WorkerRecord {
             rollout: RolloutSection { template, is_candidate, ..RolloutSection::default() },
             standing: Standing { is_aside: is_candidate, ..Standing::default() },
+            release: Some(RELEASE.to_owned()),
             wakes_others: true,
             ..WorkerRecord::default()
         };
