@@ -8,7 +8,7 @@ const SHORT_MAX: usize = 45;
 /// The first `digits` hexadecimal digits of the SHA-256 of a text.
 pub fn digest(text: &str, digits: usize) -> String {
     let hash = Sha256::digest(text.as_bytes());
-    let mut hex: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
+    let mut hex = hex::encode(hash);
     hex.truncate(digits);
     hex
 }

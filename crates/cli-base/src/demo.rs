@@ -188,7 +188,7 @@ async fn deliver(url: &str, id: &str, event: &str, body: &str, signature: &str) 
 fn signature(body: &str) -> anyhow::Result<String> {
     let mut mac = Hmac::<sha2::Sha256>::new_from_slice(GITHUB_SECRET.as_bytes()).context("invalid secret")?;
     mac.update(body.as_bytes());
-    let hex: String = mac.finalize().into_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = hex::encode(mac.finalize().into_bytes());
     Ok(format!("sha256={hex}"))
 }
 

@@ -292,7 +292,7 @@ fn check(given: &Given, manifests: Manifests, target: Target) -> anyhow::Result<
     };
     crate::advice::choose_reader(given, target, &relay);
     let hash = Sha256::digest(format!("{relay:?}"));
-    let hash: String = hash.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let hash = hex::encode(&hash[..8]);
     let version = format!("{}/{hash}", jiff::Timestamp::now().as_millisecond());
     Ok(Loaded {
         relay: Arc::new(relay),

@@ -90,7 +90,7 @@ pub(super) fn open_session(entered: &str, secrets: &[(String, Role)]) -> Option<
     let is_known = |(secret, _): &(String, Role)| {
         !secret.is_empty() && seal(secret, session).is_some_and(|mac| mac.verify(&sealed).is_ok())
     };
-    let hex: String = sealed.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = hex::encode(sealed);
     secrets.iter().any(is_known).then(|| format!("{}.{slot}.{hex}", session.ends_at))
 }
 

@@ -52,7 +52,7 @@ pub(super) fn reason_of(row: &HistoryRow) -> String {
 
 /// A short name for a [`reason`].
 pub(super) fn fingerprint(reason: &str) -> String {
-    Sha256::digest(reason).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(reason)[..8])
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl LeasedSource {
     ) -> Self {
         // Two Relays on the same tables may have sources of one name on different brokers. The column takes 255 characters.
         let hash = Sha256::digest(format!("{relay_uid}/{name}"));
-        let hash: String = hash.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+        let hash = hex::encode(&hash[..8]);
         let (scope, waiting) = (format!("reader {name:.200} {hash}"), Mutex::new(Some(source.health())));
         Self { name: name.to_owned(), scope, source, store, lease, waiting }
     }

@@ -4,7 +4,7 @@
 //! with one file that creates the base version, so the versions before it exist only where classic installations exist. Later steps
 //! run on every database. They only add, and workers also run while they are pending.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use queuebox_core::{FaultCode, ports::schema::Migrated, retry::Backoff};
 use sha2::{Digest, Sha256};
@@ -35,11 +35,7 @@ pub const SEPARATOR: &str = "---";
 impl Migration {
     /// SHA-256 of the file as written, lower-case hex.
     pub fn checksum(&self) -> String {
-        Sha256::digest(self.sql.as_bytes()).iter().fold(String::with_capacity(64), |mut hex, byte| {
-            use fmt::Write as _;
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        })
+        hex::encode(Sha256::digest(self.sql))
     }
 
     /// The statements of a rendered text of this file, in order, each with the words behind its separator.

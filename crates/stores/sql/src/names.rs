@@ -274,11 +274,8 @@ impl Names {
         let (usual, table) =
             if template.contains("_outbox_") { ("outbox", &self.outbox) } else { ("inbox", &self.inbox) };
         let digest = Sha256::digest(table);
-        let own = if table.len() > TABLE_MAX {
-            format!("{table:.33}_{:02x}{:02x}{:02x}", digest[0], digest[1], digest[2])
-        } else {
-            table.clone()
-        };
+        let own =
+            if table.len() > TABLE_MAX { format!("{table:.33}_{}", hex::encode(&digest[..3])) } else { table.clone() };
         kinds
             .iter()
             .fold(template.to_owned(), |sql, kind| sql.replace(&format!("{kind}_{usual}_"), &format!("{kind}_{own}_")))

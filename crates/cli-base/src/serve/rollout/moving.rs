@@ -21,7 +21,7 @@ struct Response {
 }
 
 fn hash(name: &str) -> String {
-    Sha256::digest(name).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(name)[..8])
 }
 
 /// The hashes of `HOST:PORT/DATABASE`, `HOST/DATABASE` and `DATABASE`.

@@ -1,8 +1,6 @@
 //! A delivery as SQS and SNS take it, and their limits. They are checked here, because one message that breaks a limit
 //! can fail its whole batch, and because SNS accepts messages that it then cannot pass on to a queue.
 
-use std::fmt::Write as _;
-
 use queuebox_connect::message_attributes;
 use queuebox_core::{headers, ports::Delivery, standard_headers::Protocol};
 use sha2::{Digest, Sha256};
@@ -111,10 +109,7 @@ fn group(delivery: &Delivery) -> String {
     match &delivery.key {
         None => delivery.id.to_string(),
         Some(key) if key.len() <= GROUP_MAX && key.bytes().all(|byte| byte.is_ascii_graphic()) => key.clone(),
-        Some(key) => Sha256::digest(key).iter().fold("sha256:".to_owned(), |mut text, byte| {
-            let _ = write!(text, "{byte:02x}");
-            text
-        }),
+        Some(key) => format!("sha256:{}", hex::encode(Sha256::digest(key))),
     }
 }
 

@@ -63,16 +63,11 @@ impl Partitions {
         let key = record.key.as_ref()?;
         let hash = match partitioner {
             Partitioner::Murmur2 => murmur2(key) & 0x7fff_ffff,
-            Partitioner::Crc32 => crc32(key),
+            Partitioner::Crc32 => crc32fast::hash(key),
         };
         let id = i32::try_from(hash.checked_rem(partitions.len().try_into().ok()?)?).ok()?;
         partitions.iter().find(|partition| partition.id == id).copied()
     }
-}
-
-fn crc32(key: &[u8]) -> u32 {
-    let shift = |hash: u32| if hash & 1 == 1 { (hash >> 1) ^ 0xedb8_8320 } else { hash >> 1 };
-    !key.iter().fold(u32::MAX, |hash, byte| (0..8).fold(hash ^ u32::from(*byte), |hash, _| shift(hash)))
 }
 
 fn murmur2(key: &[u8]) -> u32 {
@@ -92,10 +87,5 @@ mod tests {
     fn keys_have_the_hashes_of_the_java_client() {
         let hashes = ["21", "abc", "foobar"].map(|key| super::murmur2(key.as_bytes()).cast_signed());
         assert_eq!(hashes, [-973_932_308, 479_470_107, -790_332_482]);
-    }
-
-    #[test]
-    fn keys_have_the_checksums_of_zlib() {
-        assert_eq!(["123456789", "k0"].map(|key| super::crc32(key.as_bytes())), [0xcbf4_3926, 0xe109_903f]);
     }
 }

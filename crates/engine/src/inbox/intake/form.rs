@@ -34,15 +34,16 @@ pub(super) fn to_json(body: &[u8]) -> Result<Bytes, String> {
     {
         return Err(format!("Invalid form: it has more than {CONTROL_CHARACTERS_MAX} control characters"));
     }
+    // The parser would replace what is not UTF-8.
+    if percent_decode(body).decode_utf8().is_err() {
+        return Err("Invalid form: a field is in another encoding, such as ISO-8859-1; send UTF-8".to_owned());
+    }
     let mut object = Map::new();
-    let fields = body.trim_ascii_end().split(|byte| *byte == b'&').filter(|field| !field.is_empty());
-    for (index, field) in fields.enumerate() {
+    for (index, (name, value)) in form_urlencoded::parse(body.trim_ascii_end()).enumerate() {
         if index == FIELDS_MAX {
             return Err(format!("Invalid form: it has more than {FIELDS_MAX} fields"));
         }
-        let mut parts = field.splitn(2, |byte| *byte == b'=');
-        let name = decoded(parts.next().unwrap_or_default())?;
-        let value = Value::String(decoded(parts.next().unwrap_or_default())?);
+        let value = Value::from(value);
         match object.entry(name) {
             Entry::Vacant(entry) => {
                 entry.insert(value);
@@ -61,12 +62,6 @@ pub(super) fn to_json(body: &[u8]) -> Result<Bytes, String> {
 fn wrapped_object(form: &Map<String, Value>) -> Option<&str> {
     let text = form.get("payload").filter(|_| form.len() == 1)?.as_str()?;
     serde_json::from_str::<&RawValue>(text).ok().map(RawValue::get).filter(|json| json.starts_with('{'))
-}
-
-fn decoded(text: &[u8]) -> Result<String, String> {
-    let spaced: Vec<u8> = text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect();
-    String::from_utf8(percent_decode(&spaced).collect())
-        .map_err(|_| "Invalid form: a field is in another encoding, such as ISO-8859-1; send UTF-8".to_owned())
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use foldhash::{HashMap, HashSet};
+use foldhash::HashMap;
 use queuebox_core::{
     Class, Fault, FaultCode, Uuid,
     attempts::FailedAttempt,
@@ -52,7 +52,7 @@ struct Failures {
 type Disabling<'a> = (&'a str, &'a str);
 
 fn url_digest(endpoint: &Endpoint) -> String {
-    super::witnesses::digest::<8>(&endpoint.url).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(super::witnesses::digest::<8>(&endpoint.url))
 }
 
 pub(super) fn id_of(record: &FailingEndpoint) -> &str {

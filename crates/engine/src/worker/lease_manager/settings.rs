@@ -20,7 +20,7 @@ pub(super) fn version(config: &RelayConfig) -> String {
     for (name, _) in config.destinations.iter().filter(|(_, destination)| destination.endpoints.is_some()) {
         hash.update(format!("{name}/"));
     }
-    let hash: String = hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let hash = hex::encode(&hash.finalize()[..8]);
     format!("{}/{hash}", config.config_version)
 }
 

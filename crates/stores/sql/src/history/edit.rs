@@ -55,7 +55,7 @@ fn statement<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>)
                 let Some(text) = text else { continue };
                 // An application's own table may have its JSON in a binary column.
                 let value = if (t, column) == ("o", "payload") && tables.optional.has(Condition::BinaryPayload) {
-                    texts.push(text.bytes().map(|byte| format!("{byte:02x}")).collect());
+                    texts.push(hex::encode(text));
                     "{from_hex {?}}"
                 } else {
                     texts.push(text.to_owned());

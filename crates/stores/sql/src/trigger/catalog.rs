@@ -202,7 +202,7 @@ impl Catalog {
         let other_schema = if self.outbox.schema == schema { "" } else { &self.outbox.schema };
         let digest = Sha256::digest([table, other_schema, &self.outbox.name].join("\n"));
         let table = table.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-        let stem = format!("queuebox_{table:.30}_{}", list(&digest[..4], "", |byte| format!("{byte:02x}")));
+        let stem = format!("queuebox_{table:.30}_{}", hex::encode(&digest[..4]));
         Id { schema: schema.to_owned(), stem }
     }
 
