@@ -318,7 +318,7 @@ impl Found<'_> {
                 base64::engine::general_purpose::STANDARD.decode(text.split_whitespace().collect::<String>()).ok()
             });
             let place = (self.name.clone(), key.clone());
-            match decoded.map(text_file::decode) {
+            match decoded.as_deref().map(text_file::decode) {
                 Some(Some(value)) => {
                     self.manifests.secrets.secrets.insert(place, Secret::new(value));
                 }

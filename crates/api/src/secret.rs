@@ -297,7 +297,7 @@ mod tests {
             std::fs::write(&path, saved).unwrap();
             Secrets::default().resolve(&Reference::File(path.clone())).unwrap()
         };
-        for saved in [&b"\xef\xbb\xbfab\r\n"[..], b"\xff\xfea\0b\0\r\0\n\0", b"a\0b\0", b"ab\n"] {
+        for saved in [&b"\xef\xbb\xbfab\r\n"[..], b"\xff\xfea\0b\0\r\0\n\0", b"ab\n"] {
             assert_eq!((read(saved).expose(), read(saved).oddity()), ("ab", None), "{saved:?}");
         }
         assert!(read(b"ab\n\n").oddity().unwrap().contains("empty line"));

@@ -1,4 +1,4 @@
-//! Text from files and pipes, as editors and shells save it: UTF-8 or UTF-16, with or without a byte order mark.
+//! Text from files and pipes, as editors and shells save it: UTF-8, or UTF-16 with a byte order mark.
 
 use std::{
     fs::File,
@@ -8,6 +8,9 @@ use std::{
 
 /// The path that stands for standard input.
 pub const STANDARD_INPUT: &str = "-";
+
+/// The error for bytes that [`decode`] refuses.
+pub const NOT_TEXT: &str = "the file is not UTF-8 or UTF-16 text; save it as UTF-8";
 
 /// No file is larger.
 const BYTES_MAX: u64 = 8 << 20;
@@ -44,28 +47,14 @@ fn read_bounded(source: impl Read) -> io::Result<String> {
     if source.take(BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > BYTES_MAX {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the file is larger than 8 MiB"));
     }
-    decode(bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the file is not UTF-8 or UTF-16 text"))
+    decode(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, NOT_TEXT))
 }
 
-/// The text without its byte order mark, or `None` for other bytes.
-pub fn decode(bytes: Vec<u8>) -> Option<String> {
-    let mut text = match bytes.as_slice() {
-        // UTF-32
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, ..] | [_, 0, 0, 0, ..] => return None,
-        // Without a mark, UTF-16 shows by the zeros of its first two characters, if these are ASCII.
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, 1..=0x7f, 0, ..] => utf_16(&bytes, u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] => utf_16(&bytes, u16::from_be_bytes)?,
-        _ => String::from_utf8(bytes).ok()?,
-    };
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
-    }
-    Some(text)
-}
-
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, []) = bytes.as_chunks() else { return None };
-    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
+/// The text without its byte order mark, or `None` for other bytes. Text has no NUL, except at its end, as in the
+/// certificates that MySQL writes.
+pub fn decode(bytes: &[u8]) -> Option<String> {
+    let (text, _, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    (!has_errors && !text.trim_end_matches('\0').contains('\0')).then(|| text.into_owned())
 }
 
 #[cfg(test)]
@@ -75,14 +64,14 @@ mod tests {
     #[test]
     fn each_encoding_gives_the_same_text() {
         let text = "name: Zoë 🐘\n";
-        for saved in [text.to_owned(), format!("\u{feff}{text}")] {
-            let utf_16 = |bytes: fn(u16) -> [u8; 2]| saved.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-            for bytes in [saved.clone().into_bytes(), utf_16(u16::to_le_bytes), utf_16(u16::to_be_bytes)] {
-                assert_eq!(decode(bytes).as_deref(), Some(text));
-            }
+        let marked = format!("\u{feff}{text}");
+        let utf_16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        for bytes in [text.as_bytes(), marked.as_bytes(), &utf_16(u16::to_le_bytes), &utf_16(u16::to_be_bytes)] {
+            assert_eq!(decode(bytes).as_deref(), Some(text));
         }
-        for other in [&b"Zo\xeb"[..], b"\xff\xfea\0b", b"\xff\xfe\0\0a\0\0\0", b"a\0\0\0b\0\0\0"] {
-            assert_eq!(decode(other.to_vec()), None, "{other:?}");
+        assert_eq!(decode(b"ab\n\0").as_deref(), Some("ab\n\0"));
+        for other in [&b"Zo\xeb"[..], b"\xff\xfea\0b", b"a\0b\0", b"\xff\xfe\0\0a\0\0\0", b"a\0\0\0b\0\0\0"] {
+            assert_eq!(decode(other), None, "{other:?}");
         }
     }
 

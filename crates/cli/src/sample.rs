@@ -60,8 +60,8 @@ fn read_file(option: &str, path: &Path, max_bytes: u64) -> anyhow::Result<Vec<u8
     Ok(bytes)
 }
 
-fn decode(option: &str, bytes: Vec<u8>, max_bytes: u64) -> anyhow::Result<String> {
-    let text = text_file::decode(bytes).with_context(|| format!("{option}: the file is not UTF-8 or UTF-16 text"))?;
+fn decode(option: &str, bytes: &[u8], max_bytes: u64) -> anyhow::Result<String> {
+    let text = text_file::decode(bytes).with_context(|| format!("{option}: {}", text_file::NOT_TEXT))?;
     // UTF-16 can grow when it is decoded.
     check_size(option, text.len(), max_bytes)?;
     Ok(text)
@@ -72,7 +72,7 @@ fn decode(option: &str, bytes: Vec<u8>, max_bytes: u64) -> anyhow::Result<String
 /// # Errors
 /// The file cannot be read, is not text, or has more than `max_bytes`.
 pub fn read_text(option: &str, path: &Path, max_bytes: u64) -> anyhow::Result<String> {
-    decode(option, read_file(option, path, max_bytes)?, max_bytes)
+    decode(option, &read_file(option, path, max_bytes)?, max_bytes)
 }
 
 impl Sample {
@@ -100,7 +100,7 @@ impl Sample {
         if self.payload.is_none() {
             return Ok("{}".to_owned());
         }
-        let text = decode("--payload", self.bytes(max_bytes)?, max_bytes)?;
+        let text = decode("--payload", &self.bytes(max_bytes)?, max_bytes)?;
         json::scan(text.as_bytes(), json::Limits::default(), &mut ())
             .map_err(|problem| WrongUsage(format!("--payload: {problem}")))?;
         Ok(text.trim().to_owned())

@@ -157,7 +157,7 @@ pub(super) async fn correct(options: &Correct) -> anyhow::Result<()> {
     let loaded = manifests::load(&options.given)?;
     let read = |file: &PathBuf| sample::read_text("--payload-file", file, loaded.relay.outbox.max_payload_bytes);
     let payload = options.payload_file.as_ref().map(read).transpose()?.or_else(|| options.payload.clone());
-    let payload = payload.map(|text| text.trim_start_matches('\u{feff}').trim().to_owned());
+    let payload = payload.map(|text| text.trim().to_owned());
     let correction = Correction { payload, headers: options.headers.clone() };
     let store = checked_store(&loaded).await?;
     let webhooks = webhook_replay(&loaded, &store, options.table.scope())?;

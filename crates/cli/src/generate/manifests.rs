@@ -71,7 +71,7 @@ of these:
 
 For certificates (`caFrom`), `configMapKeyRef` with the `{name, key}` of a ConfigMap works too.
 
-A file may be UTF-8 or UTF-16. A byte order mark and one line end at its end are not part of the value.
+A file may be UTF-8, or UTF-16 with a byte order mark. The mark and one line end at its end are not part of the value.
 ";
 
 /// The whole page.

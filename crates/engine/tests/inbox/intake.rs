@@ -163,7 +163,7 @@ async fn webhook_invalid_json_is_400() {
     let world = world(source(SourceKind::Http));
     let form = Admission::Refused {
         kind: Refusal::NotJson,
-        reason: "Invalid JSON: the body is a form; send application/json".into(),
+        reason: "Invalid JSON: unexpected text at line 1, column 1".into(),
     };
     assert_eq!(world.admit(message("payload=%7B%7D")).await, form);
     for (body, cause) in [
@@ -171,7 +171,7 @@ async fn webhook_invalid_json_is_400() {
         ("\u{feff}{".as_bytes(), "the text ends before its value is complete"),
         (b"{'id':1}", "unexpected text at line 1, column 2"),
         ("{\r\n \"é\":1,}".as_bytes(), "unexpected text at line 2, column 8"),
-        (b"\x1f\x8b\x08\0", "the body is compressed with gzip; set the header Content-Encoding: gzip"),
+        (b"\x1f\x8b\x08\0", "the body is not UTF-8"),
     ] {
         let expected = Admission::Refused { kind: Refusal::NotJson, reason: format!("Invalid JSON: {cause}") };
         assert_eq!(world.admit(message(body)).await, expected, "{body:?}");

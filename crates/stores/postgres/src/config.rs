@@ -195,7 +195,7 @@ mod tests {
     fn every_form_gives_the_same_target() {
         for text in [
             "postgresql://app:p%3Bw@db:6432/shop?sslmode=require&schema=q&connection_limit=5&pgbouncer=true",
-            "\u{feff}\"postgres://app:p%3Bw@db:6432/shop?sslmode=require&search_path=Q,public\"\r\n",
+            "\"postgres://app:p%3Bw@db:6432/shop?sslmode=require&search_path=Q,public\"\r\n",
             "postgresql+psycopg2://app:p%3Bw@db:6432/shop?sslmode=require&options=-csearch_path%3Dq",
             "postgresql+asyncpg://app:p%3Bw@/?host=db&port=6432&dbname=shop&ssl=require&options=-c%20jit=off%20--search-path=q",
             "jdbc:postgresql://db:6432/shop?user=app&password=p;w&ssl=true&sslmode=require&currentSchema=q,public",

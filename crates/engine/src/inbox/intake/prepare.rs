@@ -164,8 +164,7 @@ impl SourceIntake {
         if !config.kind.is_broker() {
             let (kind, reason) = match problem {
                 Unusable::NotJson { offset } => {
-                    let cause = body_format::explain_to_sender(&received.body, *offset);
-                    (Refusal::NotJson, format!("Invalid JSON: {cause}"))
+                    (Refusal::NotJson, format!("Invalid JSON: {}", body_format::mistake(&received, *offset)))
                 }
                 _ => (Refusal::BadAttribute, problem.to_string()),
             };
@@ -177,12 +176,11 @@ impl SourceIntake {
         let mut attributes = self.reader.without_body(config, &received);
         let key = attributes.idempotency_key.take().unwrap_or_else(|| digest(&received.body));
         let row = self.row(&received, usable_key(config, key), fitting(config, attributes), wrapped(&received.body));
-        let format = match problem {
-            Unusable::NotJson { offset } => body_format::explain(&received.body, *offset),
-            _ => None,
+        let reason = match problem {
+            Unusable::NotJson { offset } => format!("invalid JSON: {}", body_format::mistake(&received, *offset)),
+            _ => problem.to_string(),
         };
-        let format = format.map(|format| format!(": {format}")).unwrap_or_default();
-        dead(row, DeadCode::NotJson, &format!("{problem}{format}"))
+        dead(row, DeadCode::NotJson, &reason)
     }
 
     /// The dead letter of a broker message that no expression may see.

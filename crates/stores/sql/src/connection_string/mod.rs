@@ -92,7 +92,7 @@ fn normalized(name: &str) -> String {
 
 /// Without the white space and the quotes that come along when a string is copied from a file.
 pub fn unquoted(text: &str) -> &str {
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = text.trim();
     ['"', '\''].iter().find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote)).unwrap_or(text).trim()
 }
 
