@@ -105,7 +105,7 @@ async fn log_causes(parts: &ManagementParts) {
     while *readiness.borrow_and_update() != Readiness::Stopping {
         let state = (parts.state)();
         parts.rates.sample(&parts.relay, &parts.metrics, &state.lease.health);
-        let rest = if state.lease.is_resting { queuebox_engine::lease::SURVEY_AT_REST } else { Duration::ZERO };
+        let rest = if state.lease.is_resting { queuebox_engine::lease::LANE_READ_AT_REST } else { Duration::ZERO };
         let is_silent = state.lease.answered_at.is_none_or(|at| at.elapsed() >= rest + WORTH_A_LINE);
         let unreachable = if is_silent { database.run().await.err() } else { None };
         let mut causes = causes::find(parts, &state, unreachable.as_ref(), crate::audience::Audience::Anyone);

@@ -29,11 +29,11 @@ pub struct StartupRouter {
 struct Waiting {
     since: Instant,
     why: String,
-    obstacle: Obstacle,
+    awaited: Awaited,
 }
 
 #[derive(Clone, PartialEq)]
-enum Obstacle {
+enum Awaited {
     /// The database does not respond, or these secrets of it are missing.
     Database(Vec<String>),
     RefusedLogin,
@@ -46,21 +46,21 @@ enum Obstacle {
 impl Waiting {
     fn message(&self) -> String {
         let (lasted, why) = (words(self.since.elapsed()), &self.why);
-        match self.obstacle {
-            Obstacle::Rollout(_) | Obstacle::OtherTables => format!("Rollout blocked for {lasted}: {why}"),
+        match self.awaited {
+            Awaited::Rollout(_) | Awaited::OtherTables => format!("Rollout blocked for {lasted}: {why}"),
             _ => format!("Database unavailable for {lasted} since the start: {why}"),
         }
     }
 
     fn component(&self) -> &'static str {
-        if matches!(self.obstacle, Obstacle::Rollout(_) | Obstacle::OtherTables) { "process" } else { "database" }
+        if matches!(self.awaited, Awaited::Rollout(_) | Awaited::OtherTables) { "process" } else { "database" }
     }
 
     fn status(&self) -> WorkerStatus {
-        let (kind, missing) = match &self.obstacle {
-            Obstacle::Database(missing) if !missing.is_empty() => (CauseKind::SecretMissing, missing.clone()),
-            Obstacle::Database(_) | Obstacle::RefusedLogin => (CauseKind::DatabaseUnavailable, Vec::new()),
-            Obstacle::Rollout(_) | Obstacle::OtherTables => (CauseKind::RolloutBlocked, Vec::new()),
+        let (kind, missing) = match &self.awaited {
+            Awaited::Database(missing) if !missing.is_empty() => (CauseKind::SecretMissing, missing.clone()),
+            Awaited::Database(_) | Awaited::RefusedLogin => (CauseKind::DatabaseUnavailable, Vec::new()),
+            Awaited::Rollout(_) | Awaited::OtherTables => (CauseKind::RolloutBlocked, Vec::new()),
         };
         let cause = Cause {
             kind,
@@ -68,16 +68,16 @@ impl Waiting {
             reason: self.why.clone(),
             for_seconds: Some(self.since.elapsed().as_secs_f64().floor()),
             components: vec![self.component().to_owned()],
-            blames: match &self.obstacle {
-                Obstacle::Rollout(parts) => parts.clone(),
-                Obstacle::OtherTables => vec![Part::Database],
-                Obstacle::Database(_) | Obstacle::RefusedLogin => Vec::new(),
+            blames: match &self.awaited {
+                Awaited::Rollout(parts) => parts.clone(),
+                Awaited::OtherTables => vec![Part::Database],
+                Awaited::Database(_) | Awaited::RefusedLogin => Vec::new(),
             },
             ..Cause::default()
         };
         let failing = (kind != CauseKind::RolloutBlocked).then(|| self.why.clone());
-        let other_tables = self.obstacle == Obstacle::OtherTables;
-        let login_refused = self.obstacle == Obstacle::RefusedLogin;
+        let other_tables = self.awaited == Awaited::OtherTables;
+        let login_refused = self.awaited == Awaited::RefusedLogin;
         WorkerStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             causes: vec![cause],
@@ -113,28 +113,28 @@ impl StartupRouter {
     /// The response of `/status` before the worker has reached its database: why it waits, and which secrets are
     /// missing.
     pub fn wait_for_database(&self, why: &str, missing: &[String]) {
-        self.wait_for(Obstacle::Database(missing.to_owned()), why);
+        self.wait_for(Awaited::Database(missing.to_owned()), why);
     }
 
     /// The same while the database refuses the login.
     pub fn wait_for_login(&self, why: &str) {
-        self.wait_for(Obstacle::RefusedLogin, why);
+        self.wait_for(Awaited::RefusedLogin, why);
     }
 
     /// The same while something fails for this worker that works for the running ones.
     pub fn block_rollout(&self, why: &str, blamed: &[Part]) {
-        self.wait_for(Obstacle::Rollout(blamed.to_vec()), why);
+        self.wait_for(Awaited::Rollout(blamed.to_vec()), why);
     }
 
     /// The same while the running workers use other tables.
     pub fn block_other_tables(&self, why: &str) {
-        self.wait_for(Obstacle::OtherTables, why);
+        self.wait_for(Awaited::OtherTables, why);
     }
 
-    fn wait_for(&self, obstacle: Obstacle, why: &str) {
+    fn wait_for(&self, awaited: Awaited, why: &str) {
         let mut waiting = self.waiting.lock();
         let since = waiting.as_ref().map_or_else(Instant::now, |waiting| waiting.since);
-        *waiting = Some(Waiting { since, why: redact(why), obstacle });
+        *waiting = Some(Waiting { since, why: redact(why), awaited });
     }
 
     /// Says what the start does now that the database responds.

@@ -156,12 +156,12 @@ impl<'a> Catalog<'a> {
         Some(destination::build(destination, self.relay, &self.secrets).ok()?.port)
     }
 
-    fn forward(&self, inbox: &checked::Forwarding) -> forward::RelayConfig {
+    fn forward(&self, inbox: &checked::Forwarding) -> forward::ForwardConfig {
         let topics: HashMap<_, _> =
             self.relay.sources.iter().filter_map(|source| Some((source.name.clone(), source.topic.clone()?))).collect();
         let has_push_source = self.relay.sources.iter().any(|it| it.settings.consumption == Consumption::Push);
         let polls_quickly = has_push_source || inbox.has_poll_interval;
-        forward::RelayConfig {
+        forward::ForwardConfig {
             poll_interval: if polls_quickly { inbox.poll_interval } else { POLL_WITHOUT_SOURCE },
             may_rest: !inbox.has_poll_interval
                 && self.relay.sources.iter().all(|it| it.settings.initial_delay.is_zero()),

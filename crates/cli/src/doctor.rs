@@ -206,7 +206,7 @@ const COUNT_BOUND: u64 = 100_000;
 /// The workers, the backlog and the dead letters.
 async fn messages(store: &dyn Store) -> Result<Vec<Finding>, Fault> {
     let (outbox, inbox) = (store.outbox_backlog(COUNT_BOUND).await?, store.inbox_backlog(COUNT_BOUND).await?);
-    let workers = store.survey(Scope::Outbox).await?.workers.iter().filter(|worker| worker.live).count();
+    let workers = store.ownership(Scope::Outbox).await?.workers.iter().filter(|worker| worker.live).count();
     let workers = if workers == 0 && outbox.pending > 0 {
         let detail = format!("{} messages are waiting, but no worker is running", outbox.pending);
         finding("workers", Level::Warning, &detail, Some("start `queuebox run`"))

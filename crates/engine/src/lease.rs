@@ -15,8 +15,8 @@ use crate::{
     source_events::{Rejections, SourceEvents},
 };
 
-/// The pause between two surveys while a worker rests. Pauses and the changes of other workers end it with a notification.
-pub const SURVEY_AT_REST: Duration = Duration::from_secs(10);
+/// The pause between two reads of the lanes while a worker rests. Pauses and the changes of other workers end it with a notification.
+pub const LANE_READ_AT_REST: Duration = Duration::from_secs(10);
 
 /// How often a worker renews the counts that others read. Each change costs a write of its record.
 pub const COUNT_EVERY: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ pub struct LeaseState {
     pub failing: Option<Fault>,
     /// When the database answered last.
     pub answered_at: Option<Instant>,
-    /// It is asked only every [`SURVEY_AT_REST`].
+    /// It is asked only every [`LANE_READ_AT_REST`].
     pub is_resting: bool,
     /// How the workers compare.
     pub health: HealthState,
@@ -102,7 +102,7 @@ pub struct LaneOwner {
 
 /// The state of a worker's rollout check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Admission {
+pub enum RolloutState {
     /// It has no result yet.
     Checking,
     /// This fails for the worker and works for the running ones, so a user has to act.
@@ -116,7 +116,7 @@ pub enum Admission {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HealthState {
     /// The rollout check of this worker.
-    pub admission: Admission,
+    pub rollout: RolloutState,
     /// What that check blames, if it knows all of it.
     pub blamed: Vec<Part>,
     /// The ready workers that do worse than another one. This one may be among them.

@@ -93,10 +93,10 @@ impl Obstacles {
     /// # Errors
     /// The database failed.
     pub async fn read(store: &dyn Store, relay: &Relay, causes: &[Cause]) -> Result<Self, Fault> {
-        let survey = store.survey(Scope::Outbox).await?;
+        let ownership = store.ownership(Scope::Outbox).await?;
         let mut found = Self::new(relay, &store.pauses().await?);
-        found.add(relay, causes, &recorded_late_messages(&survey));
-        if !survey.workers.iter().any(|worker| worker.live) {
+        found.add(relay, causes, &recorded_late_messages(&ownership));
+        if !ownership.workers.iter().any(|worker| worker.live) {
             for place in [&mut found.outbox, &mut found.forwarding] {
                 place.get_or_insert_with(|| "no worker is running".to_owned());
             }

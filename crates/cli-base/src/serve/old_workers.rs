@@ -12,9 +12,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(super) async fn wait_for_their_end(store: &dyn Store, relay_uid: &str, startup: &StartupRouter) {
     let mut logged = String::new();
     loop {
-        let why = match store.survey(Scope::Outbox).await {
-            Ok(survey) => {
-                let Some(worker) = too_old_worker(&survey, relay_uid) else { return };
+        let why = match store.ownership(Scope::Outbox).await {
+            Ok(ownership) => {
+                let Some(worker) = too_old_worker(&ownership, relay_uid) else { return };
                 format!(
                     "worker {worker} is too old to run next to this release; stop all old workers, or upgrade one release \
                      at a time"

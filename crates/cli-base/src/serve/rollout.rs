@@ -13,7 +13,7 @@ use anyhow::anyhow;
 use queuebox_admin::StartupRouter;
 use queuebox_engine::{
     config::RelayConfig,
-    lease::Admission,
+    lease::RolloutState,
     worker::{Worker, protocols::Verdicts},
 };
 
@@ -38,8 +38,8 @@ pub(super) async fn prove(
         }
     });
     let worker = prepared.start_worker(true, left_workers.unwrap_or_default());
-    let admitted = worker.admitted(|lease| match (&lease.health.admission, &lease.failing) {
-        (Admission::Blocked(why), _) => startup.block_rollout(why, &lease.health.blamed),
+    let admitted = worker.admitted(|lease| match (&lease.health.rollout, &lease.failing) {
+        (RolloutState::Blocked(why), _) => startup.block_rollout(why, &lease.health.blamed),
         (_, Some(fault)) => startup.wait_for_database(&fault.detail, &[]),
         _ => startup.report_step(COMPARING),
     });

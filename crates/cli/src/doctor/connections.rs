@@ -14,7 +14,7 @@ const WORKERS_PER_SPARE_POD: u32 = 4;
 pub async fn examine(relay: &Relay, store: &dyn Store) -> Option<Finding> {
     let Connections { max, open, ours } = store.connections().await.ok()??;
     // The manifests in a pod don't have the number of workers, and the tables may not exist yet.
-    let running = store.survey(Scope::Outbox).await.map_or(0, |it| it.workers.iter().filter(|it| it.live).count());
+    let running = store.ownership(Scope::Outbox).await.map_or(0, |it| it.workers.iter().filter(|it| it.live).count());
     let planned = relay.autoscaling.as_ref().map_or(relay.replicas, |it| it.max_replicas).unsigned_abs();
     let workers = planned.max(u32::try_from(running).unwrap_or(u32::MAX)).max(1);
     let spare = workers.div_ceil(WORKERS_PER_SPARE_POD);

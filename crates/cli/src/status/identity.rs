@@ -86,7 +86,7 @@ impl Worker<'_> {
 
 async fn is_registered(worker: &str, loaded: &Loaded) -> anyhow::Result<bool> {
     let store = checked_store(loaded).await?;
-    let survey = store.survey(Scope::Outbox).await;
+    let ownership = store.ownership(Scope::Outbox).await;
     store.close().await;
-    Ok(survey?.workers.iter().any(|row| row.worker == worker))
+    Ok(ownership?.workers.iter().any(|row| row.worker == worker))
 }

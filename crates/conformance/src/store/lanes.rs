@@ -17,19 +17,19 @@ use super::{
 };
 
 async fn seen<H: StoreHarness>(w: &World<H>, fence: &Fence) -> Option<WorkerRow> {
-    let survey = w.store.survey(Scope::Outbox).await.unwrap();
-    survey.workers.into_iter().find(|row| row.worker == fence.worker)
+    let ownership = w.store.ownership(Scope::Outbox).await.unwrap();
+    ownership.workers.into_iter().find(|row| row.worker == fence.worker)
 }
 
 /// Lanes of `scope` by owner.
 async fn owned<H: StoreHarness>(w: &World<H>, scope: Scope, owner: Option<&str>) -> LaneSet {
-    let survey = w.store.survey(scope).await.unwrap();
-    survey.lanes.iter().filter(|row| row.worker.as_deref() == owner).map(|row| row.lane).collect()
+    let ownership = w.store.ownership(scope).await.unwrap();
+    ownership.lanes.iter().filter(|row| row.worker.as_deref() == owner).map(|row| row.lane).collect()
 }
 
 async fn term<H: StoreHarness>(w: &World<H>, scope: Scope, lane: Lane) -> i64 {
-    let survey = w.store.survey(scope).await.unwrap();
-    survey.lanes.iter().find(|row| row.lane == lane).map_or(0, |row| row.term)
+    let ownership = w.store.ownership(scope).await.unwrap();
+    ownership.lanes.iter().find(|row| row.lane == lane).map_or(0, |row| row.term)
 }
 
 fn assert_fenced<T: std::fmt::Debug>(call: &str, result: Result<T, Fault>) {

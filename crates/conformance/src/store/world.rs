@@ -183,16 +183,16 @@ impl<H: StoreHarness> World<H> {
         fence
     }
 
-    /// Takes each lane of `scope` as the survey shows it; returns what was got.
+    /// Takes each lane of `scope` as the read of the lanes shows it; returns what was got.
     pub async fn take_all(&self, fence: &Fence, scope: Scope) -> LaneSet {
         let wanted = self.wishes(scope).await;
         self.store.take(fence, scope, &wanted).await.unwrap()
     }
 
-    /// A wish for each lane, with its owner and term as the survey shows them.
+    /// A wish for each lane, with its owner and term as the read of the lanes shows them.
     pub async fn wishes(&self, scope: Scope) -> Vec<Take> {
-        let survey = self.store.survey(scope).await.unwrap();
-        self.all_lanes().iter().map(|lane| wish(&survey, lane)).collect()
+        let ownership = self.store.ownership(scope).await.unwrap();
+        self.all_lanes().iter().map(|lane| wish(&ownership, lane)).collect()
     }
 
     /// Every lane of the store.
@@ -407,8 +407,8 @@ impl<H: StoreHarness> World<H> {
     }
 }
 
-fn wish(survey: &LaneOwnership, lane: u8) -> Take {
-    let row = survey.lanes.iter().find(|row| row.lane == lane);
+fn wish(ownership: &LaneOwnership, lane: u8) -> Take {
+    let row = ownership.lanes.iter().find(|row| row.lane == lane);
     Take { lane, owner: row.and_then(|row| row.worker.clone()), term: row.map_or(0, |row| row.term) }
 }
 

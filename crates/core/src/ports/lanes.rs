@@ -150,7 +150,7 @@ pub trait Lanes: Send + Sync + 'static {
     fn scope_name(&self, table: Scope) -> &str;
 
     /// All workers and the lanes of `scope`.
-    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault>;
+    async fn ownership_named(&self, scope: &str) -> Result<LaneOwnership, Fault>;
 
     /// Takes free lanes and lanes of dead owners. Returns those that are ours now. Takes nothing while a lane of the scope names
     /// a live worker of another Relay, or with another lane hash; two takers of one scope are serialised, so that two Relays
@@ -161,9 +161,9 @@ pub trait Lanes: Send + Sync + 'static {
     /// those that moved; a lane is moved only to a live worker, or to [`IN_RECOVERY`].
     async fn give_named(&self, fence: &Fence, scope: &str, lanes: LaneSet, to: Option<&str>) -> Result<LaneSet, Fault>;
 
-    /// [`survey_named`](Self::survey_named) for a table.
-    async fn survey(&self, table: Scope) -> Result<LaneOwnership, Fault> {
-        self.survey_named(self.scope_name(table)).await
+    /// [`ownership_named`](Self::ownership_named) for a table.
+    async fn ownership(&self, table: Scope) -> Result<LaneOwnership, Fault> {
+        self.ownership_named(self.scope_name(table)).await
     }
 
     /// [`take_named`](Self::take_named) for a table.

@@ -12,7 +12,7 @@
 //! - One batch at a time and in order, so at most one message of an aggregate is on its way, across all sources.
 //! - The outbox row and the mark of the inbox row are one transaction. Nothing is kept in memory between two batches but what
 //!   to leave alone for a while.
-//! - A lane that is about to be given away has nothing in flight: see [`Relay::lanes_in_use`].
+//! - A lane that is about to be given away has nothing in flight: see [`Forwarder::lanes_in_use`].
 //! - Pull rows are never touched.
 
 use std::{
@@ -48,7 +48,7 @@ use crate::{
         attributes::Warnings,
         observer::{InboxEvent, InboxObserver},
     },
-    lease::{Admission, LeaseState},
+    lease::{LeaseState, RolloutState},
     spans::{self, Begin, Span, Step, Tracer},
 };
 
@@ -72,7 +72,7 @@ pub struct InboxAssignment {
 
 /// How the relay works.
 #[derive(Debug, Clone)]
-pub struct RelayConfig {
+pub struct ForwardConfig {
     /// Longest idle wait.
     pub poll_interval: Duration,
     /// It may wait longer while the worker rests.
@@ -87,7 +87,7 @@ pub struct RelayConfig {
 
 /// What the relay works with.
 #[derive(Clone)]
-pub struct RelayParts {
+pub struct ForwardParts {
     /// The table.
     pub inbox: Arc<dyn Inbox>,
     /// What we own; `None` = nothing at the moment.
@@ -108,7 +108,7 @@ pub struct RelayParts {
     pub stop: CancellationToken,
 }
 
-impl RelayParts {
+impl ForwardParts {
     fn span(&self, row: &PushRow, forward: &Forward, began_at_us: Option<i64>) -> Option<Box<dyn Span>> {
         Some(self.tracer.as_ref()?.begin(Begin {
             step: Step::Forward,
@@ -125,7 +125,7 @@ impl RelayParts {
 
 /// How the relay is, for health and status.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RelayHealth {
+pub struct ForwardHealth {
     /// Why the last pass failed; `None` = it did not.
     pub failure: Option<queuebox_core::ErrorText>,
     /// A row that the database refuses to forward, why, and how many more there are.
@@ -151,12 +151,12 @@ const PARKED_FOR: Duration = Duration::from_secs(30);
 /// The same for a row that a worker on trial must leave as it is.
 const PARKED_ON_TRIAL: Duration = Duration::from_secs(2);
 
-/// The relay of one worker. Run it with [`Relay::run`].
-pub struct Relay {
-    config: RelayConfig,
-    parts: RelayParts,
+/// Forwards the received messages of one worker. Run it with [`Forwarder::run`].
+pub struct Forwarder {
+    config: ForwardConfig,
+    parts: ForwardParts,
     in_use: watch::Sender<LaneSet>,
-    health: watch::Sender<RelayHealth>,
+    health: watch::Sender<ForwardHealth>,
     warnings: Warnings,
     parked: Parked,
     refused: RefusedRows,
@@ -186,10 +186,10 @@ enum Pass {
     Nothing,
 }
 
-impl Relay {
+impl Forwarder {
     /// A relay that has not begun.
-    pub fn new(config: RelayConfig, parts: RelayParts) -> Self {
-        let (in_use, health) = (watch::Sender::new(LaneSet::EMPTY), watch::Sender::new(RelayHealth::default()));
+    pub fn new(config: ForwardConfig, parts: ForwardParts) -> Self {
+        let (in_use, health) = (watch::Sender::new(LaneSet::EMPTY), watch::Sender::new(ForwardHealth::default()));
         Self {
             config,
             parts,
@@ -218,7 +218,7 @@ impl Relay {
     }
 
     /// How the relay is.
-    pub fn health(&self) -> watch::Receiver<RelayHealth> {
+    pub fn health(&self) -> watch::Receiver<ForwardHealth> {
         self.health.subscribe()
     }
 
@@ -513,7 +513,7 @@ impl Relay {
         row: &PushRow,
         error: Option<&str>,
     ) -> Result<bool, Fault> {
-        if self.lease.borrow().health.admission != Admission::Admitted {
+        if self.lease.borrow().health.rollout != RolloutState::Admitted {
             self.park(row, Instant::now() + PARKED_ON_TRIAL);
             return Ok(false);
         }

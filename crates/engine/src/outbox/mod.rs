@@ -14,10 +14,10 @@ mod obstacle;
 mod outcome;
 pub mod preview;
 mod publish;
+mod questions;
 mod recheck;
 pub(crate) mod routing;
 mod scheduler;
-mod survey;
 mod trail;
 pub(crate) mod trial;
 

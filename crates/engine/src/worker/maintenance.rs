@@ -20,7 +20,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    count_pace::{COUNT_BOUND, CountPace},
+    count_schedule::{COUNT_BOUND, CountSchedule},
     surveyed::{Surveyed, held::HeldKeys},
 };
 use crate::{config::RelayConfig, lease::LeaseState, metrics::Metrics, outbox::dispatcher::Command};
@@ -99,7 +99,8 @@ impl Maintenance {
         let recover_every = (self.relay.outbox.lease / 3).max(Duration::from_millis(200));
         let started = Instant::now();
         let mut counted = (false, false);
-        let [mut outbox, mut inbox] = [self.relay.outbox.gauge_interval, self.inbox_gauge_interval].map(CountPace::new);
+        let [mut outbox, mut inbox] =
+            [self.relay.outbox.gauge_interval, self.inbox_gauge_interval].map(CountSchedule::new);
         let (mut recover_at, mut recovered_at) = (started, started);
         while !self.stop.is_cancelled() {
             let now = Instant::now();
@@ -151,11 +152,16 @@ impl Maintenance {
     }
 
     /// Counts the tables whose turn it is. What could not be counted stays as it was.
-    async fn count(&self, outbox_pace: &mut CountPace, inbox_pace: &mut CountPace, counted: &mut (bool, bool)) {
+    async fn count(
+        &self,
+        outbox_schedule: &mut CountSchedule,
+        inbox_schedule: &mut CountSchedule,
+        counted: &mut (bool, bool),
+    ) {
         let (began, mut outbox, mut inbox, mut postponed) = (Instant::now(), None, None, Duration::ZERO);
         let mut failed_rows = (None, None);
         // One after the other, so that an idle worker needs one connection.
-        if began >= outbox_pace.next {
+        if began >= outbox_schedule.next {
             outbox = self.store.outbox_backlog(COUNT_BOUND).await.ok();
             if let Some(backlog) = outbox
                 && let Ok(failed) = self.count_failed(Scope::Outbox, backlog.dead).await
@@ -164,10 +170,10 @@ impl Maintenance {
                 self.metrics.outbox_dead.with_label_values::<&str>(&[]).set(failed);
                 failed_rows.0 = Some(failed);
             }
-            postponed = outbox_pace.counted(began, outbox.map(|it| it.pending + it.dead));
+            postponed = outbox_schedule.counted(began, outbox.map(|it| it.pending + it.dead));
         }
         let now = Instant::now();
-        if now >= inbox_pace.next {
+        if now >= inbox_schedule.next {
             inbox = self.count_inbox().await.ok();
             if let Some((all, _)) = &inbox
                 && let Ok(failed) = self.count_failed(Scope::Inbox, all.iter().map(|it| it.dead).sum()).await
@@ -175,7 +181,7 @@ impl Maintenance {
                 self.show_inbox(all, &failed);
                 failed_rows.1 = Some(failed.values().sum());
             }
-            inbox_pace.counted(now, inbox.as_ref().map(|(all, _)| all.iter().map(|it| it.pending + it.dead).sum()));
+            inbox_schedule.counted(now, inbox.as_ref().map(|(all, _)| all.iter().map(|it| it.pending + it.dead).sum()));
         }
         let (size, idle, waiting) = self.store.pool();
         self.metrics.pool_size.set(size.into());

@@ -12,7 +12,7 @@
 
 mod context;
 mod coordination;
-mod count_pace;
+mod count_schedule;
 mod hazards;
 pub mod lease_manager;
 mod maintenance;
@@ -52,7 +52,7 @@ use self::{
     watchdog::ForwardWatchdog,
 };
 pub use self::{
-    count_pace::COUNT_BOUND,
+    count_schedule::COUNT_BOUND,
     maintenance::{Backlog, ExpiredHolders},
     source_watch::SourceStall,
     surveyed::{
@@ -71,7 +71,7 @@ use crate::{
         observer::InboxObserver,
         rejected_webhooks::RejectedWebhooks,
     },
-    lease::{Admission, LeaseState},
+    lease::{LeaseState, RolloutState},
     metrics::Metrics,
     outbox::{
         dispatcher::{self, Dispatcher, DispatcherState},
@@ -88,7 +88,7 @@ pub struct WorkerConfig {
     /// Identity, outbox, routes, destinations.
     pub relay: Arc<RelayConfig>,
     /// The forward of push rows; `None` = off.
-    pub forward: Option<forward::RelayConfig>,
+    pub forward: Option<forward::ForwardConfig>,
     /// Bounds of the admission queue.
     pub admissions: AdmissionLimits,
     /// What is kept of each table; none = everything.
@@ -122,7 +122,7 @@ fn spawn_watcher(
 
 /// Runs `task` once the worker has passed its rollout check, so that the settings of a blocked rollout delete nothing.
 async fn once_admitted(mut lease: watch::Receiver<LeaseState>, task: impl Future<Output = ()>) {
-    if lease.wait_for(|state| state.health.admission == Admission::Admitted).await.is_ok() {
+    if lease.wait_for(|state| state.health.rollout == RolloutState::Admitted).await.is_ok() {
         task.await;
     }
 }
@@ -174,7 +174,7 @@ impl Worker {
 
         let (holding, held) = watch::channel(None);
         let outages = forward::Outages::default();
-        let parts = forward::RelayParts {
+        let parts = forward::ForwardParts {
             outages: outages.clone(),
             inbox: inbox.clone(),
             holding: held.clone(),
@@ -187,10 +187,10 @@ impl Worker {
         };
         let direct = config.forward.is_some().then(|| forward::DirectForward::new(parts.clone()));
         let admissions = Admissions::start(inbox, config.admissions, stored.clone(), direct);
-        let relay = config.forward.map(|forward| forward::Relay::new(forward, parts));
+        let forwarder = config.forward.map(|forward| forward::Forwarder::new(forward, parts));
         let inbox_in_use =
-            relay.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Relay::lanes_in_use);
-        let forward = relay.as_ref().map(forward::Relay::health);
+            forwarder.as_ref().map_or_else(|| watch::channel(Default::default()).1, forward::Forwarder::lanes_in_use);
+        let forward = forwarder.as_ref().map(forward::Forwarder::health);
 
         let (commands, commands_in) = mpsc::unbounded_channel();
         let (reports_out, reports) = mpsc::unbounded_channel();
@@ -295,8 +295,8 @@ impl Worker {
             spawn_watcher("survey of the outbox", &stop_tasks, survey.run(look_now.clone())),
         ]);
         tasks.extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
-        let relay = relay.map(|relay| relay.with_lease(lease.clone()));
-        tasks.extend(relay.map(|relay| spawn_until("forward", &stop_tasks, relay.run())));
+        let forwarder = forwarder.map(|it| it.with_lease(lease.clone()));
+        tasks.extend(forwarder.map(|it| spawn_until("forward", &stop_tasks, it.run())));
         for directory in directories.all() {
             let task = track_endpoints(directory.clone(), lease.clone(), ids.clone());
             tasks.push(spawn_watcher("failing endpoints", &stop_tasks, task));
@@ -339,7 +339,7 @@ impl Worker {
         async move {
             let is_admitted = |state: &LeaseState| {
                 report(state);
-                state.health.admission == Admission::Admitted
+                state.health.rollout == RolloutState::Admitted
             };
             if lease.wait_for(is_admitted).await.is_err() {
                 std::future::pending::<()>().await;

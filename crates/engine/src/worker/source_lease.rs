@@ -29,7 +29,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::lease::{LeaseState, SURVEY_AT_REST};
+use crate::lease::{LANE_READ_AT_REST, LeaseState};
 
 /// How often a waiting worker asks for the lease.
 const ASK_EVERY: Duration = Duration::from_millis(400);
@@ -78,14 +78,14 @@ impl LeasedSource {
             }
             sleep(ASK_EVERY).await;
             // The reader wakes resting workers when it gives the lease back.
-            let _ = timeout(SURVEY_AT_REST, lease.wait_for(|state| !state.is_resting)).await;
+            let _ = timeout(LANE_READ_AT_REST, lease.wait_for(|state| !state.is_resting)).await;
         }
     }
 
     async fn try_take(&self, fence: &Fence) -> Result<bool, Fault> {
-        let survey = self.store.survey_named(&self.scope).await?;
-        let (owner, term) = survey.lanes.first().map_or((None, 0), |row| (row.worker.clone(), row.term));
-        if let Some(live) = survey.workers.iter().find(|row| row.live && Some(&row.worker) == owner.as_ref()) {
+        let ownership = self.store.ownership_named(&self.scope).await?;
+        let (owner, term) = ownership.lanes.first().map_or((None, 0), |row| (row.worker.clone(), row.term));
+        if let Some(live) = ownership.workers.iter().find(|row| row.live && Some(&row.worker) == owner.as_ref()) {
             // The response to an earlier try may have been lost.
             return Ok(live.worker == fence.worker);
         }

@@ -42,7 +42,7 @@ pub struct WorkerState {
     /// Why received messages are not stored.
     pub storing: Option<StoreProblem>,
     /// The forward, when it is on.
-    pub forward: Option<forward::RelayHealth>,
+    pub forward: Option<forward::ForwardHealth>,
     /// The last count of the backlog.
     pub backlog: Backlog,
     /// The messages of its lanes that more workers would deliver sooner.
@@ -85,7 +85,7 @@ pub struct DatabaseWaits {
 pub struct WorkerView {
     pub(super) context: Context,
     pub(super) storing: Storing,
-    pub(super) forward: Option<watch::Receiver<forward::RelayHealth>>,
+    pub(super) forward: Option<watch::Receiver<forward::ForwardHealth>>,
     pub(super) count_now: Arc<Notify>,
     pub(super) retention: Vec<watch::Receiver<Option<CleanupProblem>>>,
     pub(super) look_now: Arc<Notify>,

@@ -14,7 +14,7 @@ use queuebox_core::{
 use queuebox_engine::{
     ids::Ids,
     inbox::{
-        forward::{DirectForward, InboxAssignment, RelayParts},
+        forward::{DirectForward, ForwardParts, InboxAssignment},
         intake::{AdmissionLimits, Admissions},
     },
 };
@@ -25,7 +25,7 @@ use crate::fake::{Counted, FakeInbox, push_row};
 struct World {
     inbox: Arc<FakeInbox>,
     counted: Arc<Counted>,
-    parts: RelayParts,
+    parts: ForwardParts,
     admissions: Admissions,
 }
 
@@ -33,7 +33,7 @@ fn start(lanes: LaneSet) -> World {
     let (inbox, counted) = (FakeInbox::new(), Arc::new(Counted::default()));
     let fence = Fence { worker: "me".into(), token: Uuid::nil() };
     let holding = InboxAssignment { fence, lanes, lease_until: Instant::now() + Duration::from_secs(3600) };
-    let parts = RelayParts {
+    let parts = ForwardParts {
         inbox: inbox.clone(),
         holding: watch::channel(Some(holding)).1,
         stored: Arc::default(),

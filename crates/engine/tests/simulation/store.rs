@@ -46,8 +46,8 @@ pub struct Line {
     ahead: Ahead,
     pub database: Arc<Database>,
     reads: AtomicBool,
-    /// The next poll was put together before its survey, so it may name a lane that has been given away since.
-    has_surveyed: AtomicBool,
+    /// The next poll was put together before its questions, so it may name a lane that has been given away since.
+    has_read_lanes: AtomicBool,
     /// Held by a statement that settles children of a fan-out.
     settles_children: tokio::sync::Mutex<()>,
     /// Whether that must be one at a time, as with `onSent: Delete`.
@@ -93,7 +93,7 @@ impl Line {
             forwards_directly: database.lane_count > 1,
             database,
             reads: AtomicBool::new(false),
-            has_surveyed: AtomicBool::new(false),
+            has_read_lanes: AtomicBool::new(false),
             settles_children: Default::default(),
             deletes_parents: seed % 2 == 1,
             weather,
@@ -224,7 +224,7 @@ impl Outbox for Line {
     async fn poll(&self, fence: &Fence, settles: &[Settle], read: Option<&Read>) -> Result<Polled, Fault> {
         // The survey only reads, and may do that next to the dispatcher and in lanes that have just been given away.
         if settles.is_empty() && read.is_some_and(|read| read.payload_max == 0) {
-            self.has_surveyed.fetch_or(read.is_some_and(|read| !read.rows.is_empty()), Ordering::SeqCst);
+            self.has_read_lanes.fetch_or(read.is_some_and(|read| !read.rows.is_empty()), Ordering::SeqCst);
             let polled = self.call(|database| database.poll(fence, &[], read)).await?;
             *self.watched.lock().unwrap() += polled.scanned.len();
             if !self.watching_takes.is_zero() {
@@ -236,7 +236,7 @@ impl Outbox for Line {
         self.database.polls.fetch_add(1, Ordering::SeqCst);
         let _alone = self.settle_children_alone(settles);
         if let Some(read) = read {
-            if !self.has_surveyed.swap(false, Ordering::SeqCst) && self.weather.keeps_leases() {
+            if !self.has_read_lanes.swap(false, Ordering::SeqCst) && self.weather.keeps_leases() {
                 self.database.judge_lanes(fence, read.lanes);
             }
             self.reads.store(true, Ordering::SeqCst);
@@ -334,7 +334,7 @@ impl Outbox for Line {
         if !self.weather.lists_writers {
             return Ok(None);
         }
-        self.has_surveyed.store(true, Ordering::SeqCst);
+        self.has_read_lanes.store(true, Ordering::SeqCst);
         self.call(|database| Ok(Some(database.writers(after, self.weather.old_snapshot)))).await
     }
 
@@ -382,9 +382,9 @@ impl Lanes for Line {
         if table == Scope::Outbox { "outbox" } else { "inbox" }
     }
 
-    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        self.answers("survey").await;
-        self.call(|database| Ok(database.survey(scope))).await
+    async fn ownership_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
+        self.answers("ownership").await;
+        self.call(|database| Ok(database.ownership(scope))).await
     }
 
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {
@@ -550,7 +550,7 @@ impl MessageHistory for Line {
     }
 
     async fn first_dead_letters(&self, keys: &[&str]) -> Result<Vec<DeadOfKey>, Fault> {
-        self.has_surveyed.store(true, Ordering::SeqCst);
+        self.has_read_lanes.store(true, Ordering::SeqCst);
         self.call(|database| Ok(database.dead_letters(keys))).await
     }
 

@@ -159,14 +159,14 @@ fn relay_without_destinations_waits_for_events() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_survey_does_not_delay_renewal() {
+async fn slow_read_of_lanes_does_not_delay_renewal() {
     let line = line(&database(), Weather::CALM);
     let stuck = line.stuck.clone();
     let worker = start(line, None);
     sleep(Duration::from_secs(1)).await;
     let registered = worker.state().lease.fence;
     assert!(registered.is_some());
-    stuck.lock().unwrap().insert("survey");
+    stuck.lock().unwrap().insert("ownership");
     sleep(3 * LEASE).await;
     stuck.lock().unwrap().clear();
     sleep(Duration::from_secs(1)).await;
@@ -183,12 +183,12 @@ async fn lost_replies_to_a_registration_leave_one_worker() {
     sleep(Duration::from_secs(3)).await;
     calm.store(true, Ordering::SeqCst);
     sleep(Duration::from_secs(3)).await;
-    let workers: Vec<String> = database.survey("outbox").workers.into_iter().map(|row| row.worker).collect();
+    let workers: Vec<String> = database.ownership("outbox").workers.into_iter().map(|row| row.worker).collect();
     assert_eq!(workers, worker.state().lease.fence.map(|fence| fence.worker).as_slice());
     worker.abort();
 }
 
-/// As a `give` does whose reply was lost, and which the database carried out only after the next survey.
+/// As a `give` does whose reply was lost, and which the database carried out only after the next read of the lanes.
 #[tokio::test(start_paused = true)]
 async fn lane_that_moved_unnoticed_is_let_go() {
     let database = database();
@@ -212,7 +212,7 @@ async fn lane_that_moved_unnoticed_is_let_go() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn drained_lanes_are_handed_over_although_each_survey_is_overdue() {
+async fn drained_lanes_are_handed_over_although_each_read_is_overdue() {
     let database = database();
     let start = |name: &str, round_trip| {
         let mut line = line(&database, Weather::CALM);

@@ -6,8 +6,6 @@
 //! A takeover locks the dead owner's row and writes a new token into it. The lock waits for every statement of the old owner that holds
 //! its fence; the new token makes every later one fail.
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, LaneSet,
@@ -61,7 +59,7 @@ UPDATE {worker} w STRAIGHT_JOIN
  WHERE w.worker = ?";
 
 /// The workers, which have no lane in the first column, and the lanes of a scope.
-const SURVEY: &str = "
+const OWNERSHIP: &str = "
 SELECT NULL, w.worker, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at), w.relay_uid, w.config, w.lane_hash, w.health
   FROM {worker} w
  UNION ALL
@@ -260,19 +258,19 @@ impl Lanes for MysqlStore {
         self.names.table(table)
     }
 
-    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        let mut survey = LaneOwnership::default();
-        for row in &self.db.rows(&self.sql(SURVEY), Args::new().bind(scope)).await? {
+    async fn ownership_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
+        let mut ownership = LaneOwnership::default();
+        for row in &self.db.rows(&self.sql(OWNERSHIP), Args::new().bind(scope)).await? {
             let mut cells = RowReader::of(row);
             if let Some(lane) = cells.next()? {
-                survey.lanes.push(LaneRow { lane, worker: cells.next()?, term: cells.next()? });
+                ownership.lanes.push(LaneRow { lane, worker: cells.next()?, term: cells.next()? });
                 continue;
             }
             let (worker, left_us): (String, i64) = (cells.next()?, cells.next()?);
             let (relay_uid, config, lane_hash) = (cells.next()?, cells.next()?, cells.next()?);
             let lease_left_ms = u64::try_from(left_us / 1_000).unwrap_or_default();
             let health = cells.next()?;
-            survey.workers.push(WorkerRow {
+            ownership.workers.push(WorkerRow {
                 worker,
                 relay_uid,
                 config,
@@ -282,8 +280,8 @@ impl Lanes for MysqlStore {
                 health,
             });
         }
-        survey.lanes.sort_by_key(|row| row.lane);
-        Ok(survey)
+        ownership.lanes.sort_by_key(|row| row.lane);
+        Ok(ownership)
     }
 
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {

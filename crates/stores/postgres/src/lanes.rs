@@ -6,8 +6,6 @@
 //! owner that holds its fence; the new token makes every later one fail, also one that read the row before its lease ended and
 //! was slow to lock it: an update that is waited for is looked at again, a lock alone is not.
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, LaneSet,
@@ -63,7 +61,7 @@ SELECT 1 FROM renewed";
 const SET_HEALTH: &str = "
 UPDATE {worker} SET health = $3 WHERE worker = $1 AND token = $2 AND lease_expires_at > clock_timestamp() RETURNING 1";
 
-const SURVEY: &str = "
+const OWNERSHIP: &str = "
 SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at > clock_timestamp(),
        (extract(epoch FROM w.lease_expires_at - clock_timestamp()) * 1000)::bigint, NULL::integer, NULL::bigint,
        w.health
@@ -283,9 +281,9 @@ impl Lanes for PostgresStore {
         self.names.table(table)
     }
 
-    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        let mut survey = LaneOwnership::default();
-        for row in &self.db.rows(&self.sql(SURVEY), Args::new().bind(scope)).await? {
+    async fn ownership_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
+        let mut ownership = LaneOwnership::default();
+        for row in &self.db.rows(&self.sql(OWNERSHIP), Args::new().bind(scope)).await? {
             let mut cells = RowReader::of(row);
             let worker: Option<String> = cells.next()?;
             let (relay_uid, config, lane_hash): (Option<String>, Option<String>, Option<String>) =
@@ -293,8 +291,8 @@ impl Lanes for PostgresStore {
             let (live, lease_left_ms): (Option<bool>, Option<i64>) = (cells.next()?, cells.next()?);
             let (lane, term): (Option<i32>, Option<i64>) = (cells.next()?, cells.next()?);
             match (lane.and_then(|lane| u8::try_from(lane).ok()), term) {
-                (Some(lane), Some(term)) => survey.lanes.push(LaneRow { lane, worker, term }),
-                _ => survey.workers.push(WorkerRow {
+                (Some(lane), Some(term)) => ownership.lanes.push(LaneRow { lane, worker, term }),
+                _ => ownership.workers.push(WorkerRow {
                     worker: worker.unwrap_or_default(),
                     relay_uid: relay_uid.unwrap_or_default(),
                     config: config.unwrap_or_default(),
@@ -305,8 +303,8 @@ impl Lanes for PostgresStore {
                 }),
             }
         }
-        survey.lanes.sort_by_key(|lane| lane.lane);
-        Ok(survey)
+        ownership.lanes.sort_by_key(|lane| lane.lane);
+        Ok(ownership)
     }
 
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {

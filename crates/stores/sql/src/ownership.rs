@@ -46,7 +46,7 @@ pub async fn check_inbox_owner(
         release(names, Record::InboxOwner)
     );
     // Only an outbox that workers have served has lanes.
-    if store.survey(Scope::Outbox).await?.lanes.is_empty() {
+    if store.ownership(Scope::Outbox).await?.lanes.is_empty() {
         return Err(Fault::misconfigured(FaultCode::SharedInbox, format!("{found}; {fix}")));
     }
     if may_claim && let Err(fault) = store.save_record(Record::InboxSharer, names.outbox()).await {

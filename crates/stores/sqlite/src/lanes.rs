@@ -1,7 +1,5 @@
 //! Workers and the one lane of each table (contract 2.7, 5.2). A second process finds the lane taken and stands by.
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use queuebox_core::{
     Fault, Lane, LaneSet,
@@ -187,7 +185,7 @@ impl Lanes for SqliteStore {
         self.names().table(table)
     }
 
-    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
+    async fn ownership_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
         self.look_for_the_dead().await?;
         let mut session = self.read(None).await?;
         let now_us = session.now_us;
@@ -220,9 +218,9 @@ impl Lanes for SqliteStore {
                 .collect::<Result<_, sqlx::Error>>()?;
             Ok(LaneOwnership { workers, lanes })
         };
-        let survey = run.await.map_err(|error: sqlx::Error| classify(&error))?;
+        let ownership = run.await.map_err(|error: sqlx::Error| classify(&error))?;
         session.commit().await?;
-        Ok(survey)
+        Ok(ownership)
     }
 
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {

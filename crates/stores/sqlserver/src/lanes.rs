@@ -53,7 +53,7 @@ UPDATE o SET {o.lease_expires_at} = {lease_end}, {o.updated_at} = SYSUTCDATETIME
 COMMIT TRANSACTION";
 
 /// Lanes first: a worker that one of them names is registered already.
-const SURVEY: &str = "
+const OWNERSHIP: &str = "
 SELECT l.lane, l.worker, l.term FROM {lane} l WHERE l.scope = ?1 ORDER BY l.lane;
 SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at, SYSUTCDATETIME(), w.health FROM {worker} w";
 
@@ -155,12 +155,12 @@ impl Lanes for SqlServerStore {
         self.names.table(table)
     }
 
-    async fn survey_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
-        let mut results = self.db.results(&self.sql(SURVEY), Args::new().text(scope)).await?.into_iter();
-        let mut survey = LaneOwnership::default();
+    async fn ownership_named(&self, scope: &str) -> Result<LaneOwnership, Fault> {
+        let mut results = self.db.results(&self.sql(OWNERSHIP), Args::new().text(scope)).await?.into_iter();
+        let mut ownership = LaneOwnership::default();
         for row in results.next().unwrap_or_default() {
             let mut cells = RowReader::of(row);
-            survey.lanes.push(LaneRow { lane: cells.next()?, worker: cells.next()?, term: cells.next()? });
+            ownership.lanes.push(LaneRow { lane: cells.next()?, worker: cells.next()?, term: cells.next()? });
         }
         for row in results.next().unwrap_or_default() {
             let mut cells = RowReader::of(row);
@@ -168,7 +168,7 @@ impl Lanes for SqlServerStore {
             let (Ticks(ends), Ticks(now)) = (cells.next()?, cells.next()?);
             let lease_left_ms = u64::try_from(us(ends - now) / 1_000).unwrap_or_default();
             let health = cells.next()?;
-            survey.workers.push(WorkerRow {
+            ownership.workers.push(WorkerRow {
                 worker,
                 relay_uid,
                 config,
@@ -178,7 +178,7 @@ impl Lanes for SqlServerStore {
                 health,
             });
         }
-        Ok(survey)
+        Ok(ownership)
     }
 
     async fn take_named(&self, fence: &Fence, scope: &str, wanted: &[Take]) -> Result<LaneSet, Fault> {

@@ -22,7 +22,7 @@ const LAYERS: &[&[&str]] = &[
 
 /// The parts of `worker`. Each may import only those of earlier lines, and nothing that `worker/mod.rs` itself has.
 const WORKER_LAYERS: &[&[&str]] = &[
-    &["coordination", "count_pace", "hazards", "shares", "source_lease", "surveyed"],
+    &["coordination", "count_schedule", "hazards", "shares", "source_lease", "surveyed"],
     &["peers"],
     &["protocols"],
     &["maintenance"],
@@ -141,9 +141,9 @@ mod tests {
             #[cfg(test)] mod tests { use super::Health; }";
         let of_worker = "worker::protocols must not import worker::Backlog";
         let of_user = "worker::protocols must not import worker::lease_manager";
-        assert_eq!(violations_in_worker("health", 0, source), [of_worker, of_user]);
-        assert_eq!(violations_in_worker("health", 1, source), [of_worker]);
-        assert_eq!(violations_in_worker("health", 1, "use super::super::lease_manager;"), [of_user]);
+        assert_eq!(violations_in_worker("protocols", 0, source), [of_worker, of_user]);
+        assert_eq!(violations_in_worker("protocols", 1, source), [of_worker]);
+        assert_eq!(violations_in_worker("protocols", 1, "use super::super::lease_manager;"), [of_user]);
         assert!(violations_in_worker("other", 0, "")[0].starts_with("unknown part"));
     }
 }

@@ -53,8 +53,8 @@ impl<'a> TableCheck<'a> {
     /// Compares the tables of `store` with those of the running workers.
     pub async fn compare(&mut self, store: &dyn Store) -> Finding {
         // These statements fail where there are no tables yet.
-        let outbox = store.survey(Scope::Outbox).await.unwrap_or_default();
-        let inbox = store.survey(Scope::Inbox).await.unwrap_or_default();
+        let outbox = store.ownership(Scope::Outbox).await.unwrap_or_default();
+        let inbox = store.ownership(Scope::Inbox).await.unwrap_or_default();
         if (self.owns_lanes(&outbox) && self.owns_lanes(&inbox))
             || self.verdicts.has_passed(store).await.unwrap_or(false)
         {
@@ -81,8 +81,8 @@ impl<'a> TableCheck<'a> {
         }
     }
 
-    fn owns_lanes(&self, survey: &LaneOwnership) -> bool {
-        let mut own = survey.workers.iter().filter(|it| it.live && it.relay_uid == self.relay_uid);
-        own.any(|worker| survey.lanes.iter().any(|lane| lane.worker.as_ref() == Some(&worker.worker)))
+    fn owns_lanes(&self, ownership: &LaneOwnership) -> bool {
+        let mut own = ownership.workers.iter().filter(|it| it.live && it.relay_uid == self.relay_uid);
+        own.any(|worker| ownership.lanes.iter().any(|lane| lane.worker.as_ref() == Some(&worker.worker)))
     }
 }

@@ -12,7 +12,7 @@ use queuebox_core::{
 };
 use tokio::time::Instant;
 
-use super::{RelayParts, outbox_row::forwarded_headers};
+use super::{ForwardParts, outbox_row::forwarded_headers};
 use crate::{inbox::observer::InboxEvent, spans};
 
 /// Senders wait for this statement, so a slower one is not worth it.
@@ -22,13 +22,13 @@ const PAUSE: Duration = Duration::from_secs(3);
 
 /// See the module.
 pub struct DirectForward {
-    parts: RelayParts,
+    parts: ForwardParts,
     paused_until: Mutex<Instant>,
 }
 
 impl DirectForward {
     /// Next to the relay that has these parts.
-    pub fn new(parts: RelayParts) -> Arc<Self> {
+    pub fn new(parts: ForwardParts) -> Arc<Self> {
         Arc::new(Self { parts, paused_until: Mutex::new(Instant::now()) })
     }
 

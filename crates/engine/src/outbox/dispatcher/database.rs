@@ -75,37 +75,39 @@ impl Dispatcher {
     fn pace_statement(&mut self, now: Instant) -> (PollScope, bool) {
         let keeps_up = self.scheduler.keeps_up(now);
         // A backlog without requests has nothing left to gather.
-        let can_gather = (keeps_up || self.scheduler.has_requests()) && self.pace.failing.is_none();
-        self.gathers_until = self.pace.budget_at(now).filter(|_| can_gather);
+        let can_gather = (keeps_up || self.scheduler.has_requests()) && self.schedule.failing.is_none();
+        self.gathers_until = self.schedule.budget_at(now).filter(|_| can_gather);
         let may_write = self.gathers_until.is_none() || !self.scheduler.outcomes_may_wait();
         // In a backlog, scans go along with the statements that run anyway.
         let may_scan = self.gathers_until.is_none() || (!keeps_up && (may_write || self.scheduler.wants_read()));
-        (if may_scan { self.pace.scope(now) } else { PollScope::Known }, may_write)
+        (if may_scan { self.schedule.scope(now) } else { PollScope::Known }, may_write)
     }
 
     pub(super) fn call_database(&mut self, may_start: bool, now: Instant) {
-        let works = self.pace.failing.is_none();
+        let works = self.schedule.failing.is_none();
         let (scope, may_write) = self.pace_statement(now);
         let store = &self.parts.store;
         let routes_aside = works && store.polls_in_one_statement() && store.parallel_settles().is_some();
         let Some(fence) = &self.fence else { return };
         if self.call.is_none() && (works || scope != PollScope::Known) {
             self.called_at = now;
-            if let Some(idle) = self.pace.idle_wanted.take().filter(|idle| Some(*idle) != self.pace.idle_written) {
+            if let Some(idle) =
+                self.schedule.idle_wanted.take().filter(|idle| Some(*idle) != self.schedule.idle_written)
+            {
                 let (store, fence) = (self.parts.store.clone(), fence.clone());
                 let call = async move { Response::Idle(store.set_idle(&fence, idle).await.map(|()| idle)) };
                 self.call = Some(Box::pin(call));
-                self.pace.idle_written = None;
+                self.schedule.idle_written = None;
             } else if let Some(statement) =
                 self.scheduler.next_statement(may_start, may_write, scope, routes_aside, now)
             {
-                self.pace.spend(now);
+                self.schedule.spend(now);
                 if scans(&statement) {
-                    self.pace.scanning(now);
+                    self.schedule.scanning(now);
                 }
                 self.call = Some(self.execute(fence.clone(), statement));
             } else if scope != PollScope::Known {
-                self.pace.look_later(now);
+                self.schedule.look_later(now);
             }
         }
         if let Some(least) = store.parallel_settles().filter(|_| works && self.parallel_call.is_none()) {
@@ -127,7 +129,7 @@ impl Dispatcher {
         let holds_keys = self.parts.config.holds_keys();
         let max_age = self.parts.config.shortest_max_age();
         let call = async move {
-            if let Err(fault) = statement.survey.answer(&*store, &fence).await {
+            if let Err(fault) = statement.questions.answer(&*store, &fence).await {
                 return Response::Statement(Box::new(statement), Err(fault));
             }
             let lost = |lost| Polled { lost, ..Polled::default() };
@@ -151,7 +153,7 @@ impl Dispatcher {
                 (other, _) => other,
             };
             if let Ok(polled) = &result {
-                statement.survey.answer_after(&*store, polled).await;
+                statement.questions.answer_after(&*store, polled).await;
             }
             Response::Statement(Box::new(statement), result)
         };
@@ -161,30 +163,30 @@ impl Dispatcher {
     pub(super) fn on_response(&mut self, response: Response, now: Instant) {
         match response {
             Response::Statement(statement, Ok(polled)) => {
-                if self.pace.failing.take().is_some() {
+                if self.schedule.failing.take().is_some() {
                     self.scheduler.database_reconnected(now);
                 }
                 if !statement.ids.is_empty() {
-                    self.pace.look_soon(now);
+                    self.schedule.look_soon(now);
                 }
                 let has_scanned = scans(&statement);
                 let has_more = self.scheduler.succeeded(*statement, polled, now);
                 if has_scanned {
                     let keeps_up = self.scheduler.is_idle() || self.scheduler.keeps_up(now);
-                    self.pace.scanned_up_to(self.scheduler.cursor(), keeps_up, now);
+                    self.schedule.scanned_up_to(self.scheduler.cursor(), keeps_up, now);
                 }
                 if has_more {
-                    self.pace.found_rows(now);
+                    self.schedule.found_rows(now);
                 } else if has_scanned {
                     let is_notified = self.parts.config.outbox.may_rest && self.parts.store.is_listening();
                     let interval = self.parts.config.outbox.poll_interval;
                     let for_skipped_rows = self.scheduler.has_skipped_rows().then(|| now + interval);
                     let scan_at = self.scheduler.next_scan_at(now).into_iter().chain(for_skipped_rows).min();
-                    self.pace.found_nothing(self.scheduler.is_idle(), is_notified, scan_at, now);
+                    self.schedule.found_nothing(self.scheduler.is_idle(), is_notified, scan_at, now);
                 }
             }
             // Look once more: a row that was committed before the flag woke no worker.
-            Response::Idle(Ok(idle)) => (self.pace.idle_written, self.pace.look_at) = (Some(idle), now),
+            Response::Idle(Ok(idle)) => (self.schedule.idle_written, self.schedule.look_at) = (Some(idle), now),
             Response::Statement(_, Err(fault)) | Response::Idle(Err(fault)) if fault.is_fenced() => {
                 tracing::warn!("worker lease lost: {fault}");
                 self.on_lease_lost(now);
@@ -192,18 +194,18 @@ impl Dispatcher {
             }
             Response::Statement(statement, Err(fault)) => match self.scheduler.failed(*statement, &fault, now) {
                 true => self.on_database_failure(fault, now),
-                false => self.pace.look_soon(now),
+                false => self.schedule.look_soon(now),
             },
             Response::Idle(Err(fault)) => self.on_database_failure(fault, now),
         }
     }
 
     fn on_database_failure(&mut self, fault: Fault, now: Instant) {
-        if self.pace.failing.is_none() {
+        if self.schedule.failing.is_none() {
             tracing::warn!(code = %fault.code, "database error, retrying: {fault}");
         }
         self.parts.metrics.process_errors.inc();
-        self.pace.failed(fault.text(), now);
+        self.schedule.failed(fault.text(), now);
         self.show_state(now);
     }
 }

@@ -11,7 +11,7 @@ mod database;
 mod evidence;
 mod kept_lanes;
 mod late_lanes;
-mod pace;
+mod poll_schedule;
 mod processor;
 mod report;
 
@@ -36,7 +36,7 @@ use tokio::{
 use self::{
     database::{Call, response},
     kept_lanes::KeptLanes,
-    pace::Pace,
+    poll_schedule::PollSchedule,
 };
 pub use self::{processor::TimeAtCpuLimit, report::DispatcherState};
 use super::{
@@ -134,7 +134,7 @@ pub(crate) struct Dispatcher {
     called_at: Instant,
     parallel_call: Option<Call>,
     parallel_called_at: Instant,
-    pace: Pace,
+    schedule: PollSchedule,
     /// The next scan or write waits for more messages.
     gathers_until: Option<Instant>,
     kept_lanes: KeptLanes,
@@ -174,7 +174,7 @@ impl Dispatcher {
             called_at: now,
             parallel_call: None,
             parallel_called_at: now,
-            pace: Pace::new(parts.config.outbox.poll_interval, now),
+            schedule: PollSchedule::new(parts.config.outbox.poll_interval, now),
             gathers_until: None,
             kept_lanes: KeptLanes::new(parts.config.drain_timeout),
             late_lanes: late_lanes::LateLanes::new(&parts.config),
@@ -233,10 +233,10 @@ impl Dispatcher {
                         self.on_evaluated(evaluation, decision, now);
                     }
                 }
-                () = self.parts.wake.notified() => self.pace.look_now(Instant::now()),
+                () = self.parts.wake.notified() => self.schedule.look_now(Instant::now()),
                 () = &mut woken => {
                     woken = store.woken();
-                    self.pace.notified(Instant::now());
+                    self.schedule.notified(Instant::now());
                 }
                 _ = self.parts.lease.changed() => {}
                 () = tokio::time::sleep_until(wake_at) => {}
@@ -250,14 +250,14 @@ impl Dispatcher {
         if !self.kept_lanes.is_empty() {
             self.drain_kept_lanes(now);
         }
-        self.pace.set_lanes(self.scheduler.lanes().active().len(), self.parts.store.lane_count());
+        self.schedule.set_lanes(self.scheduler.lanes().active().len(), self.parts.store.lane_count());
         self.scheduler.advance(may_start, now);
         self.call_database(may_start, now);
         while let Some(action) = self.scheduler.next_action() {
             self.perform(action, now);
         }
         self.scheduler.after_event(!self.evaluations.is_empty());
-        let is_quiet = self.pace.is_quiet();
+        let is_quiet = self.schedule.is_quiet();
         self.parts.is_quiet.send_if_modified(|known| std::mem::replace(known, is_quiet) != is_quiet);
         if now >= self.show_state_at {
             self.show_state(now);
@@ -312,7 +312,7 @@ impl Dispatcher {
         let kept = self.kept_lanes.keep(lanes, in_doubt, now);
         if !kept.is_empty() {
             self.scheduler.own(kept, LaneSet::EMPTY, LaneSet::EMPTY, now);
-            self.pace.look_now(now);
+            self.schedule.look_now(now);
         }
         let (lanes, in_recovery) = (lanes.minus(kept), self.scheduler.lanes().in_recovery());
         let unfenced = lanes.intersect(in_doubt).len();
@@ -340,7 +340,7 @@ impl Dispatcher {
     }
 
     fn wake_at(&self, now: Instant) -> Instant {
-        let look_at = self.gathers_until.unwrap_or(self.pace.look_at);
+        let look_at = self.gathers_until.unwrap_or(self.schedule.look_at);
         let look_at = (self.call.is_none() && self.fence.is_some()).then_some(look_at);
         let timers = [look_at, self.scheduler.next_timer(now)].into_iter().flatten();
         timers.fold(now + Duration::from_secs(1), Instant::min)
@@ -354,7 +354,7 @@ impl Dispatcher {
                 self.rechecks = Some(Arc::new(rechecks));
                 self.fence = Some(fence);
                 self.scheduler.own(lanes, in_recovery, checked, now);
-                self.pace.look_now(now);
+                self.schedule.look_now(now);
             }
             Command::Drain(lanes) => {
                 self.scheduler.drain(lanes, now);
@@ -365,7 +365,7 @@ impl Dispatcher {
                 self.on_lease_lost(now);
                 let _ = answer.send(std::mem::take(&mut self.unwritten));
             }
-            Command::Recovered => self.pace.look_now(now),
+            Command::Recovered => self.schedule.look_now(now),
             Command::DeadLetters(rows) => self.report_dead_letters(rows),
             Command::NewestConfig(is_newest) => self.scheduler.set_newest_config(is_newest),
             Command::Trial(terms) => self.scheduler.set_trial(terms),
@@ -383,7 +383,7 @@ impl Dispatcher {
             Command::Inspect { mut rows, answer } => {
                 self.scheduler.inspect(&mut rows, self.processor.is_busy(now), now);
                 // A failing database and an ending lease have causes of their own.
-                if self.pace.failing.is_some() || self.scheduler.refuses_many() || !self.may_start(now) {
+                if self.schedule.failing.is_some() || self.scheduler.refuses_many() || !self.may_start(now) {
                     for it in rows.iter_mut().filter(|it| it.reason == Reason::None || it.is_behind_limit) {
                         it.reason = Reason::Database;
                         it.is_behind_limit = false;
@@ -422,14 +422,14 @@ impl Dispatcher {
                 tracing::info!(destination = pause.destination, changed_by = pause.changed_by, "destination {what}");
             }
         }
-        self.pace.look_now(now);
+        self.schedule.look_now(now);
         self.show_state(now);
     }
 
     /// Cancels everything that was started under the lease, so no result of it can arrive later.
     fn on_lease_lost(&mut self, now: Instant) {
         (self.fence, self.call, self.parallel_call, self.publishes) = (None, None, None, JoinSet::new());
-        self.pace = Pace::new(self.parts.config.outbox.poll_interval, now);
+        self.schedule = PollSchedule::new(self.parts.config.outbox.poll_interval, now);
         self.evaluations = JoinSet::new();
         self.kept_lanes = KeptLanes::new(self.parts.config.drain_timeout);
         self.unwritten.extend(self.scheduler.unwritten_deliveries());

@@ -108,7 +108,7 @@ impl Dispatcher {
             Some(reason) => tracing::warn!(destination, "destination unavailable, its messages wait: {reason}"),
             None => tracing::info!(destination, "destination available again"),
         }
-        self.pace.look_now(now);
+        self.schedule.look_now(now);
         self.show_state(now);
     }
 
@@ -265,7 +265,7 @@ impl Dispatcher {
         }
         metrics.scan_age.set((now - scheduler.sweep_began()).as_secs_f64());
         trail.record(*no_route, now);
-        let (failing, refused) = (self.pace.failing.clone().map(|(why, _)| why), scheduler.refusal());
+        let (failing, refused) = (self.schedule.failing.clone().map(|(why, _)| why), scheduler.refusal());
         self.parts.state.send_replace(DispatcherState {
             has_outdated_routes: self.scheduler.is_held_by_outdated_routes(),
             destinations,

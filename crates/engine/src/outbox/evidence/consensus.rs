@@ -62,18 +62,18 @@ pub struct Tracker {
     own: Observations,
     /// When the first of its own messages failed.
     since: Option<Instant>,
-    /// The messages of the other workers in the last survey, and the sum of their recoveries.
+    /// The messages of the other workers in the last read of the lanes, and the sum of their recoveries.
     seen: BTreeSet<Digest>,
     seen_recoveries: u32,
     seen_deliveries: u64,
-    has_succeeded_since_survey: bool,
+    has_succeeded_since_update: bool,
     has_ever_succeeded: bool,
     consensus: Consensus,
 }
 
 impl Tracker {
     pub fn succeeded(&mut self) {
-        self.has_succeeded_since_survey = true;
+        self.has_succeeded_since_update = true;
         self.has_ever_succeeded = true;
         self.own.messages.clear();
         self.restart_clock();
@@ -85,7 +85,7 @@ impl Tracker {
         let (id, attempts) = (digest(row.position.id), row.version.attempt.unsigned_abs().saturating_add(1));
         let is_added = (is_new || !self.has_ever_succeeded) && self.own.messages.len() < MESSAGES_MAX;
         // Further failures in a known outage would only cost writes of the record.
-        let is_known = self.consensus.is_down && !self.has_succeeded_since_survey;
+        let is_known = self.consensus.is_down && !self.has_succeeded_since_update;
         if !is_known && (is_added || self.own.messages.contains_key(&id)) {
             self.own.messages.insert(id, attempts);
             self.since.get_or_insert(now);
@@ -100,7 +100,7 @@ impl Tracker {
         config: BreakerSettings,
         now: Instant,
     ) -> Observations {
-        let has_succeeded = std::mem::take(&mut self.has_succeeded_since_survey);
+        let has_succeeded = std::mem::take(&mut self.has_succeeded_since_update);
         let mut all = BTreeMap::from_iter(others.iter().flat_map(|it| it.messages.clone()));
         if has_succeeded {
             self.own.ended.append(&mut self.seen);

@@ -38,7 +38,7 @@ pub struct TrialResults {
     pub routed_topics: BTreeSet<String>,
     /// For each topic and destination that has had a result, whether any message was delivered.
     pub deliveries: BTreeMap<(String, String), bool>,
-    /// The code and the messages of each ending and topic, since the last survey.
+    /// The code and the messages of each ending and topic, since the last read of the lanes.
     pub withheld: BTreeMap<(NonDelivery, String), (&'static str, BTreeSet<Digest>)>,
 }
 

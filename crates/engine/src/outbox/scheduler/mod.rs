@@ -74,7 +74,7 @@ pub use self::{
     router::{Decision, Evaluation},
     writes::{Request, Statement},
 };
-use super::{evidence::consensus::Consensus, routing::Way, survey::Survey};
+use super::{evidence::consensus::Consensus, questions::Questions, routing::Way};
 use crate::config::RelayConfig;
 
 /// This many outcomes are worth a statement, whatever the budget says.
@@ -415,15 +415,16 @@ impl Scheduler {
             return Some(statement);
         }
         let outcomes = if may_settle { self.writes.take_outcomes(self.queues.messages()) } else { Vec::new() };
-        let mut survey = Survey::default();
+        let mut questions = Questions::default();
         let read = self.next_read(scope, now);
         if let Some(read) = &read {
-            survey.writers_after = self.search.ask_for_writers(now);
+            questions.writers_after = self.search.ask_for_writers(now);
             let wants_newest = read.scan.is_some() && self.search.wants_newest();
-            survey.newest_rows = wants_newest.then_some(self.config.bounds.scan as usize);
-            self.queues.ask_about_blocked_keys(&mut survey, now);
+            questions.newest_rows = wants_newest.then_some(self.config.bounds.scan as usize);
+            self.queues.ask_about_blocked_keys(&mut questions, now);
         }
-        (!outcomes.is_empty() || read.is_some()).then(|| Statement::new(self.queues.messages(), outcomes, read, survey))
+        (!outcomes.is_empty() || read.is_some())
+            .then(|| Statement::new(self.queues.messages(), outcomes, read, questions))
     }
 
     /// What to write next to a running statement: routings, or deliveries if there are at least `least`. Those of
@@ -446,7 +447,7 @@ impl Scheduler {
         }
         self.apply_effects(now);
         match statement.request {
-            Request::Poll(_, Some(read)) => self.read_succeeded(read, response, statement.survey, now),
+            Request::Poll(_, Some(read)) => self.read_succeeded(read, response, statement.questions, now),
             request => matches!(request, Request::Route(_)),
         }
     }
@@ -547,7 +548,7 @@ impl Scheduler {
     }
 
     /// Returns whether it is worth looking again at once.
-    fn read_succeeded(&mut self, mut read: Read, mut polled: Polled, survey: Survey, now: Instant) -> bool {
+    fn read_succeeded(&mut self, mut read: Read, mut polled: Polled, questions: Questions, now: Instant) -> bool {
         if self.queues.is_rechecking() {
             self.search.extend_sleep(now);
         }
@@ -558,11 +559,11 @@ impl Scheduler {
         read.scan = read.scan.map(|scan| Scan { lanes: scan.lanes.intersect(read.lanes), ..scan });
         polled.scanned.retain(|row| read.lanes.contains(row.lane));
         self.queues.check_routed_rows(read.scan, &polled, last, |row| self.router.is_outdated(row));
-        self.queues.recheck_released_keys(&survey);
+        self.queues.recheck_released_keys(&questions);
         let highest_floor = self.search.highest_floor(now);
         let mut has_more = self.queues.take_rows(&mut read, &mut polled, highest_floor, now);
         self.apply_effects(now);
-        has_more |= self.search.polled(&read, &polled, survey.writers, now);
+        has_more |= self.search.polled(&read, &polled, questions.writers, now);
         for rows in [&mut polled.scanned, &mut polled.due] {
             rows.retain(|row| self.queues.is_still_pending(row));
         }
@@ -575,7 +576,7 @@ impl Scheduler {
             self.queues.found(row, now);
         }
         self.apply_effects(now);
-        if let Some(sequence) = survey.newest_from {
+        if let Some(sequence) = questions.newest_from {
             // A backlog that can be delivered is taken from its front.
             let has_taken_most = self.queues.buffer_count() > buffers + scanned / 2;
             if has_taken_most || !self.destinations().any(|to| self.queues.wants_scan(to, now)) {
@@ -720,7 +721,7 @@ impl Scheduler {
 
     /// When a scan is needed, whatever the poll interval is.
     pub fn next_scan_at(&self, now: Instant) -> Option<Instant> {
-        self.search.next_scan_at(now).into_iter().chain(self.queues.next_survey_at()).min()
+        self.search.next_scan_at(now).into_iter().chain(self.queues.next_questions_at()).min()
     }
 
     /// The highest `sequence` that a scan has passed.

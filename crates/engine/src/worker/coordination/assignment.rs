@@ -1,4 +1,4 @@
-//! Who should own which lane: a pure rule that every worker computes alike from the same survey (contract 5.2).
+//! Who should own which lane: a pure rule that every worker computes alike from the same read of the lanes (contract 5.2).
 //!
 //! Fair share: about lanes / live workers each; one more for those who own most already, so that a newcomer moves no lane without
 //! need (a SQLite file has one lane: its owner keeps it). A worker takes free lanes and lanes of dead owners up to its share, and gives
@@ -43,11 +43,11 @@ pub struct Me<'a> {
 }
 
 /// The plan of `me`, which gives away the first of its `givable` lanes.
-pub fn plan(survey: &LaneOwnership, me: Me<'_>, givable: &[Lane]) -> Plan {
-    if let Some(stand_by) = stranger(survey, me) {
+pub fn plan(ownership: &LaneOwnership, me: Me<'_>, givable: &[Lane]) -> Plan {
+    if let Some(stand_by) = stranger(ownership, me) {
         return Plan { stand_by: Some(stand_by), ..Plan::default() };
     }
-    let mut live: Vec<&str> = survey
+    let mut live: Vec<&str> = ownership
         .workers
         .iter()
         .filter(|worker| worker.live && worker.relay_uid == me.relay_uid && worker.lane_hash == me.lane_hash)
@@ -58,7 +58,7 @@ pub fn plan(survey: &LaneOwnership, me: Me<'_>, givable: &[Lane]) -> Plan {
     let Some(my_index) = live.iter().position(|worker| *worker == me.worker) else {
         return Plan::default();
     };
-    let owned = Vec::from_iter(live.iter().map(|worker| survey.lanes_of(worker).len() as usize));
+    let owned = Vec::from_iter(live.iter().map(|worker| ownership.lanes_of(worker).len() as usize));
     let serving = Vec::from_iter((0..live.len()).filter(|index| !me.aside.iter().any(|it| it == live[*index])));
     let is_serving = serving.contains(&my_index);
     let shares = shares(usize::from(me.lane_count), &owned, serving);
@@ -74,7 +74,7 @@ pub fn plan(survey: &LaneOwnership, me: Me<'_>, givable: &[Lane]) -> Plan {
     let surplus = |index: usize| owned[index].saturating_sub(shares[index]);
     // Each worker leaves those to the workers before it that they are missing, so that joiners do not reach for the same lanes.
     let before: usize = (0..my_index).map(missing).sum();
-    let mut free = free_lanes(survey, me.lane_count, &live);
+    let mut free = free_lanes(ownership, me.lane_count, &live);
     let before = if before >= free.len() { 0 } else { before };
     free.rotate_left(before);
     free.truncate(missing(my_index));
@@ -96,10 +96,12 @@ fn shares(lanes: usize, owned: &[usize], mut serving: Vec<usize>) -> Vec<usize> 
 }
 
 /// A live owner of a lane that is not of our kind.
-fn stranger(survey: &LaneOwnership, me: Me<'_>) -> Option<StandBy> {
-    let owners = survey.lanes.iter().filter_map(|lane| lane.worker.as_deref());
+fn stranger(ownership: &LaneOwnership, me: Me<'_>) -> Option<StandBy> {
+    let owners = ownership.lanes.iter().filter_map(|lane| lane.worker.as_deref());
     for owner in owners {
-        let Some(worker) = survey.workers.iter().find(|worker| worker.worker == owner && worker.live) else { continue };
+        let Some(worker) = ownership.workers.iter().find(|worker| worker.worker == owner && worker.live) else {
+            continue;
+        };
         if worker.relay_uid != me.relay_uid {
             let reason = format!(
                 "{} works these tables; this worker takes over when no worker of that Relay is left ({})",
@@ -130,11 +132,11 @@ fn title(relay: &str) -> String {
 }
 
 /// Lanes without a live owner, those of dead owners first: their rows wait longest.
-fn free_lanes(survey: &LaneOwnership, lane_count: u8, live: &[&str]) -> Vec<Take> {
+fn free_lanes(ownership: &LaneOwnership, lane_count: u8, live: &[&str]) -> Vec<Take> {
     let mut dead = Vec::new();
     let mut free = Vec::new();
     for lane in 0..lane_count {
-        match survey.lanes.iter().find(|row| row.lane == lane) {
+        match ownership.lanes.iter().find(|row| row.lane == lane) {
             None => free.push(Take { lane, owner: None, term: 0 }),
             Some(row) => match row.worker.as_deref() {
                 None => free.push(Take { lane, owner: None, term: row.term }),
@@ -170,8 +172,8 @@ mod tests {
     }
 
     /// The plan of a worker that may give away all its lanes.
-    fn plan(survey: &LaneOwnership, me: Me<'_>) -> Plan {
-        super::plan(survey, me, &Vec::from_iter(survey.lanes_of(me.worker).iter()))
+    fn plan(ownership: &LaneOwnership, me: Me<'_>) -> Plan {
+        super::plan(ownership, me, &Vec::from_iter(ownership.lanes_of(me.worker).iter()))
     }
 
     fn owned(lanes: std::ops::Range<u8>, by: &str) -> Vec<LaneRow> {
@@ -180,8 +182,8 @@ mod tests {
 
     #[test]
     fn the_first_worker_takes_everything() {
-        let survey = LaneOwnership { workers: vec![worker("a", "r", "h/64", true)], lanes: vec![] };
-        let plan = plan(&survey, me("a"));
+        let ownership = LaneOwnership { workers: vec![worker("a", "r", "h/64", true)], lanes: vec![] };
+        let plan = plan(&ownership, me("a"));
         assert_eq!((plan.take.len(), plan.give.len(), plan.stand_by), (64, 0, None));
     }
 
@@ -189,12 +191,12 @@ mod tests {
     fn a_joining_worker_is_given_its_share_once() {
         let workers = ["a", "b", "c"].map(|name| worker(name, "r", "h/64", true)).to_vec();
         let lanes = [owned(0..32, "a"), owned(32..64, "b")].concat();
-        let survey = LaneOwnership { workers, lanes };
-        let from_a = plan(&survey, me("a")).give;
-        let from_b = plan(&survey, me("b")).give;
+        let ownership = LaneOwnership { workers, lanes };
+        let from_a = plan(&ownership, me("a")).give;
+        let from_b = plan(&ownership, me("b")).give;
         assert_eq!(from_a.len() + from_b.len(), 21);
         assert!(from_a.iter().chain(&from_b).all(|(_, to)| to == "c"));
-        assert!(plan(&survey, me("c")).take.is_empty(), "live owners are never robbed");
+        assert!(plan(&ownership, me("c")).take.is_empty(), "live owners are never robbed");
     }
 
     #[test]
@@ -202,9 +204,9 @@ mod tests {
         let workers =
             vec![worker("a", "r", "h/64", true), worker("b", "r", "h/64", true), worker("x", "r", "h/64", false)];
         let lanes = [owned(0..22, "a"), owned(22..43, "b"), owned(43..64, "x")].concat();
-        let survey = LaneOwnership { workers, lanes };
-        let a = plan(&survey, me("a")).take;
-        let b = plan(&survey, me("b")).take;
+        let ownership = LaneOwnership { workers, lanes };
+        let a = plan(&ownership, me("a")).take;
+        let b = plan(&ownership, me("b")).take;
         assert_eq!((a.len(), b.len()), (10, 11));
         assert!(a.iter().all(|take| take.owner.as_deref() == Some("x")));
     }
@@ -213,13 +215,13 @@ mod tests {
     fn one_lane_stays_with_its_owner() {
         let one = |name| Me { lane_count: 1, ..me(name) };
         let workers = ["a", "b"].map(|name| worker(name, "r", "h/64", true)).to_vec();
-        let survey = LaneOwnership { workers: workers.clone(), lanes: owned(0..1, "b") };
-        let of_owner = plan(&survey, one("b"));
+        let ownership = LaneOwnership { workers: workers.clone(), lanes: owned(0..1, "b") };
+        let of_owner = plan(&ownership, one("b"));
         assert_eq!(of_owner, Plan::default(), "it is given to nobody");
-        let of_other = plan(&survey, one("a"));
+        let of_other = plan(&ownership, one("a"));
         assert!(of_other.take.is_empty() && of_other.stand_by.is_some());
-        let survey = LaneOwnership { workers: vec![workers[0].clone()], lanes: owned(0..1, "b") };
-        let of_other = plan(&survey, one("a"));
+        let ownership = LaneOwnership { workers: vec![workers[0].clone()], lanes: owned(0..1, "b") };
+        let of_other = plan(&ownership, one("a"));
         assert_eq!((of_other.take.len(), of_other.stand_by), (1, None));
     }
 
@@ -230,22 +232,22 @@ mod tests {
             ("uid-1 team/shop", "Relay team/shop works these tables; "),
             ("local/default/other", "Relay local/default/other works these tables; "),
         ] {
-            let survey = LaneOwnership {
+            let ownership = LaneOwnership {
                 workers: vec![worker("a", "r", "h/64", true), worker("x", relay, "h/64", true)],
                 lanes: owned(0..1, "x"),
             };
-            let reason = plan(&survey, me("a")).stand_by.unwrap().reason;
+            let reason = plan(&ownership, me("a")).stand_by.unwrap().reason;
             assert!(reason.starts_with(title) && reason.contains(relay), "{reason}");
         }
-        let survey = LaneOwnership {
+        let ownership = LaneOwnership {
             workers: vec![worker("a", "r", "h/64", true), worker("x", "r", "old/64", true)],
             lanes: owned(0..1, "x"),
         };
-        assert!(plan(&survey, me("a")).stand_by.is_some_and(|it| it.reason.contains("old/64")));
-        let survey = LaneOwnership {
+        assert!(plan(&ownership, me("a")).stand_by.is_some_and(|it| it.reason.contains("old/64")));
+        let ownership = LaneOwnership {
             workers: vec![worker("a", "r", "h/64", true), worker("x", "other", "h/64", false)],
             lanes: owned(0..64, "x"),
         };
-        assert_eq!(plan(&survey, me("a")).take.len(), 64, "a dead stranger is no hindrance");
+        assert_eq!(plan(&ownership, me("a")).take.len(), 64, "a dead stranger is no hindrance");
     }
 }

@@ -17,14 +17,14 @@ use queuebox_core::{
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum LaneState {
     Foreign,
-    /// A take was sent. Its response may get lost, and then the next survey tells.
+    /// A take was sent. Its response may get lost, and then the next read of the lanes tells.
     Taking,
     /// Rows that the last owner left `processing` come first in their keys, so they are put back before the lane is read.
     Taken,
     Active,
     /// No message starts any more.
     Draining,
-    /// Nothing is in flight. Only a survey makes the lane active, because a give may have moved it despite an error.
+    /// Nothing is in flight. Only a read of the lanes makes the lane active, because a give may have moved it despite an error.
     Idle,
 }
 
@@ -32,7 +32,7 @@ pub struct Lanes {
     states: [LaneState; 64],
     /// Their last owner may have crashed, which the dispatcher or their next owner has yet to learn.
     pub in_recovery: LaneSet,
-    /// The worker that is to get each lane, by the last survey.
+    /// The worker that is to get each lane, by the last read of the lanes.
     successors: BTreeMap<Lane, String>,
 }
 
@@ -57,8 +57,8 @@ impl Lanes {
         changed
     }
 
-    /// Takes the lanes that a survey shows as ours. Returns those that another worker has given to this one.
-    pub fn surveyed(&mut self, owned: LaneSet) -> LaneSet {
+    /// Takes the lanes that a read of the lanes shows as ours. Returns those that another worker has given to this one.
+    pub fn note_owners(&mut self, owned: LaneSet) -> LaneSet {
         LaneSet::first(64).minus(owned).iter().for_each(|lane| self.states[usize::from(lane)] = LaneState::Foreign);
         self.in_recovery = self.in_recovery.intersect(owned);
         self.change(owned, LaneState::Taking, LaneState::Taken);
@@ -85,7 +85,7 @@ impl Lanes {
         leaving
     }
 
-    /// Returns the idle lanes that have a successor, by their next owner. Each needs a further survey to be returned again.
+    /// Returns the idle lanes that have a successor, by their next owner. Each needs a further read of the lanes to be returned again.
     pub fn take_moves(&mut self) -> BTreeMap<String, LaneSet> {
         let mut moves: BTreeMap<String, LaneSet> = BTreeMap::new();
         for lane in self.with(LaneState::Idle).iter() {

@@ -6,12 +6,12 @@
 //! worker's share to zero.
 //!
 //! ```text
-//!   unregistered ──register──► live ──survey, take, recover, give──► live ──stop, and all is drained──► gone
+//!   unregistered ──register──► live ──read of the lanes, take, recover, give──► live ──stop, and all is drained──► gone
 //!        ▲                      │ fenced, or the local end of the lease
 //!        └──────────────────────┘ (the next registration has a new name)
 //! ```
 //!
-//! One statement runs at a time, so no survey is older than the last move of a lane. Only renewals run next to it.
+//! One statement runs at a time, so no read of the lanes is older than the last move of a lane. Only renewals run next to it.
 //! The coordinator does no I/O and reads no clock. The [lease manager](super::lease_manager) calls a method for each
 //! event, and takes out [actions](Action).
 
@@ -33,7 +33,7 @@ use queuebox_core::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
-pub use self::protocol::{Action, Response, Statement, Step, TableSurvey};
+pub use self::protocol::{Action, Response, Statement, Step, TableLanes};
 use self::{
     assignment::{Me, StandBy},
     lanes::{LaneState, Lanes},
@@ -41,16 +41,16 @@ use self::{
 };
 use crate::{
     config::RelayConfig,
-    lease::{LeaseState, LocalLease, SURVEY_AT_REST},
+    lease::{LANE_READ_AT_REST, LeaseState, LocalLease},
     outbox::dispatcher::Command,
 };
 
-/// The longest pause between two surveys.
-const SURVEY_MAX: Duration = Duration::from_millis(500);
+/// The longest pause between two reads of the lanes.
+const LANE_READ_MAX: Duration = Duration::from_millis(500);
 /// The pause of a stopping worker. It may still get lanes from workers that have not seen its record.
-const SURVEY_WHILE_STOPPING: Duration = Duration::from_millis(100);
-/// From the end of a rest to the next survey. The message that ended the rest has the connection first.
-const SURVEY_AFTER_REST: Duration = Duration::from_millis(50);
+const LANE_READ_WHILE_STOPPING: Duration = Duration::from_millis(100);
+/// From the end of a rest to the next read of the lanes. The message that ended the rest has the connection first.
+const LANE_READ_AFTER_REST: Duration = Duration::from_millis(50);
 /// The longest pause after the database failed. All workers register again within this time once it is back.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -73,11 +73,11 @@ pub struct Coordinator {
     former: Option<Former>,
     outbox: Lanes,
     inbox: Lanes,
-    /// As in the last survey.
+    /// As in the last read of the lanes.
     checked: LaneSet,
     stand_by: Option<StandBy>,
     is_stopping: bool,
-    /// The worker rests while the outbox is quiet and the last survey was settled.
+    /// The worker rests while the outbox is quiet and the last read of the lanes was settled.
     is_quiet: bool,
     is_settled: bool,
     /// The statements that are left of this round.
@@ -161,10 +161,10 @@ impl Coordinator {
                 self.extend_lease(sent_at);
                 self.timers.set(Timer::Round, now);
             }
-            Ok(Response::Surveyed { outbox, inbox, checked, is_settled }) => {
+            Ok(Response::Lanes { outbox, inbox, checked, is_settled }) => {
                 self.checked = checked;
-                self.surveyed(Scope::Outbox, &outbox, now);
-                self.surveyed(Scope::Inbox, &inbox, now);
+                self.note_owners(Scope::Outbox, &outbox, now);
+                self.note_owners(Scope::Inbox, &inbox, now);
                 // No notification would say that a take has lost its race, or that a foreign claim has ended.
                 self.is_settled = is_settled && self.planned.is_empty();
                 self.schedule_round(&outbox.ownership, now);
@@ -219,7 +219,7 @@ impl Coordinator {
     pub fn stop(&mut self, deadline: Instant) {
         self.is_stopping = true;
         self.timers.set(Timer::StopDeadline, deadline);
-        self.planned = [Statement::AnnounceStop, Statement::Survey].into();
+        self.planned = [Statement::AnnounceStop, Statement::ReadLanes].into();
         self.drain(Scope::Outbox, LaneSet::first(self.lane_count));
         self.drain(Scope::Inbox, LaneSet::first(self.lane_count));
     }
@@ -227,7 +227,7 @@ impl Coordinator {
     /// Takes note of whether the outbox has had no messages for a while.
     pub fn set_quiet(&mut self, is_quiet: bool, now: Instant) {
         self.is_quiet = is_quiet;
-        self.timers.bring_forward(Timer::Round, now + SURVEY_AFTER_REST);
+        self.timers.bring_forward(Timer::Round, now + LANE_READ_AFTER_REST);
     }
 }
 
@@ -259,14 +259,14 @@ impl Coordinator {
             return self.run(Statement::Register(self.lease_ms()), now);
         }
         if self.is_stopping {
-            self.timers.set(Timer::Round, now + SURVEY_WHILE_STOPPING);
-            return self.run(Statement::Survey, now);
+            self.timers.set(Timer::Round, now + LANE_READ_WHILE_STOPPING);
+            return self.run(Statement::ReadLanes, now);
         }
-        let pause = SURVEY_MAX.min(self.config.outbox.lease / 6).mul_f64(self.rng.random_range(0.75..1.0));
-        self.timers.set(Timer::Round, now + if self.is_resting() { SURVEY_AT_REST } else { pause });
+        let pause = LANE_READ_MAX.min(self.config.outbox.lease / 6).mul_f64(self.rng.random_range(0.75..1.0));
+        self.timers.set(Timer::Round, now + if self.is_resting() { LANE_READ_AT_REST } else { pause });
         // Pauses are known before the first lanes, so that a paused destination gets nothing after a restart.
         self.run(Statement::ReadPauses, now);
-        self.planned.push_back(Statement::Survey);
+        self.planned.push_back(Statement::ReadLanes);
     }
 
     fn is_resting(&self) -> bool {
@@ -274,10 +274,10 @@ impl Coordinator {
     }
 
     /// No worker announces its own crash, so a rest ends with the first lease of another worker.
-    fn schedule_round(&mut self, survey: &LaneOwnership, now: Instant) {
-        let others = survey.workers.iter().filter(|it| it.live && it.worker != self.fence.worker);
-        let lease_left = others.map(|it| Duration::from_millis(it.lease_left_ms)).min().unwrap_or(SURVEY_AT_REST);
-        let pause = if self.is_resting() { lease_left + SURVEY_AFTER_REST } else { SURVEY_MAX };
+    fn schedule_round(&mut self, ownership: &LaneOwnership, now: Instant) {
+        let others = ownership.workers.iter().filter(|it| it.live && it.worker != self.fence.worker);
+        let lease_left = others.map(|it| Duration::from_millis(it.lease_left_ms)).min().unwrap_or(LANE_READ_AT_REST);
+        let pause = if self.is_resting() { lease_left + LANE_READ_AFTER_REST } else { LANE_READ_MAX };
         self.timers.bring_forward(Timer::Round, now + pause);
     }
 
@@ -317,13 +317,13 @@ impl Coordinator {
         if table == Scope::Outbox { &mut self.outbox } else { &mut self.inbox }
     }
 
-    /// The survey is right about who owns what, because responses to a take or a give may have been lost.
-    fn surveyed(&mut self, table: Scope, survey: &TableSurvey, now: Instant) {
-        let owned = survey.ownership.lanes_of(&self.fence.worker);
+    /// The read of the lanes is right about who owns what, because responses to a take or a give may have been lost.
+    fn note_owners(&mut self, table: Scope, seen: &TableLanes, now: Instant) {
+        let owned = seen.ownership.lanes_of(&self.fence.worker);
         self.drain(table, LaneSet::first(self.lane_count).minus(owned));
-        let received = self.lanes(table).surveyed(owned);
+        let received = self.lanes(table).note_owners(owned);
         let mut givable = self.lanes(table).in_order_of_leaving();
-        if !survey.aside.contains(&self.fence.worker) {
+        if !seen.aside.contains(&self.fence.worker) {
             // The messages of these lanes have just waited for one move, and must not wait for two.
             givable.retain(|lane| !received.contains(*lane));
         }
@@ -332,15 +332,15 @@ impl Coordinator {
             relay_uid: &self.config.relay_uid,
             lane_hash: &self.lane_hash,
             lane_count: self.lane_count,
-            aside: &survey.aside,
+            aside: &seen.aside,
         };
-        let mut plan = assignment::plan(&survey.ownership, me, &givable);
+        let mut plan = assignment::plan(&seen.ownership, me, &givable);
         let leaving = self.lanes(table).set_successors(plan.give);
         self.drain(table, leaving);
         self.activate(table, owned.minus(leaving), LaneState::Idle);
         if table == Scope::Outbox {
             self.stand_by = plan.stand_by;
-            self.prefer_former_lanes(&survey.ownership, &mut plan.take, now);
+            self.prefer_former_lanes(&seen.ownership, &mut plan.take, now);
         }
         if plan.take.is_empty() || self.is_stopping {
             self.taken(table, LaneSet::EMPTY);
@@ -352,14 +352,14 @@ impl Coordinator {
 
     /// Takes the lanes of the former registration back first, because only then can their deliveries be recorded. Other
     /// workers have probably lost their leases too, and get a moment to do the same.
-    fn prefer_former_lanes(&mut self, survey: &LaneOwnership, wanted: &mut Vec<Take>, now: Instant) {
+    fn prefer_former_lanes(&mut self, ownership: &LaneOwnership, wanted: &mut Vec<Take>, now: Instant) {
         let Some(former) = &mut self.former else { return };
-        if now > *former.back_at.get_or_insert(now) + PAUSE_MAX + SURVEY_MAX {
+        if now > *former.back_at.get_or_insert(now) + PAUSE_MAX + LANE_READ_MAX {
             return;
         }
         wanted.retain(|take| take.owner.is_none());
-        if !survey.workers.iter().any(|row| row.worker == former.worker && row.live) {
-            let own = survey.lanes.iter().filter(|row| row.worker.as_ref() == Some(&former.worker));
+        if !ownership.workers.iter().any(|row| row.worker == former.worker && row.live) {
+            let own = ownership.lanes.iter().filter(|row| row.worker.as_ref() == Some(&former.worker));
             wanted.extend(own.map(|row| Take { lane: row.lane, owner: row.worker.clone(), term: row.term }));
         }
     }

@@ -30,7 +30,7 @@ pub enum Statement {
     /// With a lease of this many milliseconds.
     Register(u64),
     ReadPauses,
-    Survey,
+    ReadLanes,
     /// Records that the worker wants no lanes. Otherwise their next owners would give them back.
     AnnounceStop,
     Take(Scope, Vec<Take>),
@@ -41,9 +41,9 @@ pub enum Statement {
 
 pub enum Response {
     Registered,
-    Surveyed {
-        outbox: TableSurvey,
-        inbox: TableSurvey,
+    Lanes {
+        outbox: TableLanes,
+        inbox: TableLanes,
         /// The lanes of the outbox whose rows are known to fit this worker's routes.
         checked: LaneSet,
         /// No worker waits for a decision of this one, and all others announce their changes.
@@ -55,7 +55,7 @@ pub enum Response {
     Done,
 }
 
-pub struct TableSurvey {
+pub struct TableLanes {
     pub ownership: LaneOwnership,
     /// The workers that get no lanes.
     pub aside: Vec<String>,

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// The next survey, or the next try to register.
+    /// The next read of the lanes, or the next try to register.
     Round,
     Renewal,
     /// The lease ends by the local clock, whatever the database may still think (contract 5.1.1).

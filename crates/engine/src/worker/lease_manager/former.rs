@@ -31,8 +31,8 @@ impl Former {
 
     /// Ends the registration if a late renewal has kept it alive in the database. Its lanes would wait for a whole lease.
     /// They keep its name, so their next owner recovers them.
-    pub async fn retire_if_live(&self, store: &dyn Store, survey: &mut LaneOwnership) {
-        let Some(row) = survey.workers.iter_mut().find(|row| row.live && row.worker == self.fence.worker) else {
+    pub async fn retire_if_live(&self, store: &dyn Store, ownership: &mut LaneOwnership) {
+        let Some(row) = ownership.workers.iter_mut().find(|row| row.live && row.worker == self.fence.worker) else {
             return;
         };
         let retired =

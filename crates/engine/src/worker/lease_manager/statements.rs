@@ -16,11 +16,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::{former::Former, settings, status};
 use crate::{
     config::RelayConfig,
-    lease::{Admission, LeaseState},
+    lease::{LeaseState, RolloutState},
     metrics::Metrics,
     outbox::{Share, dispatcher::Command, evidence::consensus::Consensus},
     worker::{
-        coordination::{Response, Statement, TableSurvey},
+        coordination::{Response, Statement, TableLanes},
         protocols::Protocols,
     },
 };
@@ -48,7 +48,7 @@ impl Statements {
         match statement {
             Statement::Register(lease_ms) => self.register(fence, lease_ms).await,
             Statement::ReadPauses => self.read_pauses().await,
-            Statement::Survey => self.survey(&fence).await,
+            Statement::ReadLanes => self.ownership(&fence).await,
             Statement::AnnounceStop => self.store.set_health(&fence, self.health.stop()).await.map(|()| Response::Done),
             Statement::Take(table, wanted) => self.take(&fence, table, &wanted).await,
             Statement::Recover(lanes) => self.recover(&fence, lanes).await,
@@ -78,9 +78,10 @@ impl Statements {
     }
 
     /// Compares this worker with the others, and writes its record if that has changed.
-    async fn survey(&mut self, fence: &Fence) -> Result<Response, Fault> {
-        // The records come with the outbox. It is read last, so that they cover all workers of both surveys.
-        let (inbox, mut outbox) = (self.store.survey(Scope::Inbox).await?, self.store.survey(Scope::Outbox).await?);
+    async fn ownership(&mut self, fence: &Fence) -> Result<Response, Fault> {
+        // The records come with the outbox. It is read last, so that they cover all workers of both reads of the lanes.
+        let (inbox, mut outbox) =
+            (self.store.ownership(Scope::Inbox).await?, self.store.ownership(Scope::Outbox).await?);
         let name = fence.worker.as_str();
         let Some(own) = outbox.workers.iter().find(|row| row.worker == name && row.live).cloned() else {
             return Err(Fault::fenced("the worker's row was deleted or its lease has expired"));
@@ -89,7 +90,7 @@ impl Statements {
             former.retire_if_live(&*self.store, &mut outbox).await;
         }
         self.health.renew(&*self.store, &outbox, name).await?;
-        if self.state.borrow().health.admission != Admission::Admitted {
+        if self.state.borrow().health.rollout != RolloutState::Admitted {
             self.tell(Command::Trial(self.health.terms()));
         }
         if self.health.shares() != self.shares {
@@ -117,10 +118,10 @@ impl Statements {
             state.lane_owners = status::awaited_owners(&self.config, &outbox, name, &aside(Scope::Outbox));
             state.exceeded_limits = status::exceeded_limits(&self.config, &outbox);
         });
-        Ok(Response::Surveyed {
+        Ok(Response::Lanes {
             is_settled: self.health.is_settled(&outbox),
-            outbox: TableSurvey { ownership: outbox, aside: aside(Scope::Outbox) },
-            inbox: TableSurvey { ownership: inbox, aside: aside(Scope::Inbox) },
+            outbox: TableLanes { ownership: outbox, aside: aside(Scope::Outbox) },
+            inbox: TableLanes { ownership: inbox, aside: aside(Scope::Inbox) },
             checked: self.health.checked_lanes,
         })
     }
@@ -154,7 +155,7 @@ impl Statements {
         let gives = moves
             .into_iter()
             .map(|(table, owner, lanes)| async move { self.store.give(fence, table, lanes, Some(&owner)).await });
-        // An error cancels none of the others, which could take effect after the next survey.
+        // An error cancels none of the others, which could take effect after the next read of the lanes.
         let results: Vec<_> = futures::stream::iter(gives).buffered(GIVES_MAX).collect().await;
         results.into_iter().find_map(Result::err).map_or(Ok(Response::Done), Err)
     }

@@ -33,11 +33,11 @@ pub fn update(state: &watch::Sender<LeaseState>, change: impl FnOnce(&mut LeaseS
 }
 
 /// The workers whose lanes this one waits for: those that do not renew their leases, and all while it has none.
-pub fn awaited_owners(config: &RelayConfig, survey: &LaneOwnership, name: &str, aside: &[String]) -> Vec<LaneOwner> {
-    let has_none = survey.lanes_of(name).is_empty() && !aside.iter().any(|it| it == name);
-    let others = survey.workers.iter().filter(|worker| worker.live && worker.worker != name);
+pub fn awaited_owners(config: &RelayConfig, ownership: &LaneOwnership, name: &str, aside: &[String]) -> Vec<LaneOwner> {
+    let has_none = ownership.lanes_of(name).is_empty() && !aside.iter().any(|it| it == name);
+    let others = ownership.workers.iter().filter(|worker| worker.live && worker.worker != name);
     let owners = others.filter_map(|worker| {
-        let lanes = survey.lanes_of(&worker.worker).len() as usize;
+        let lanes = ownership.lanes_of(&worker.worker).len() as usize;
         let left = Duration::from_millis(worker.lease_left_ms);
         // Each worker renews its lease when a third of it is over.
         let is_silent = left < config.outbox.lease * 3 / 5;
@@ -48,9 +48,9 @@ pub fn awaited_owners(config: &RelayConfig, survey: &LaneOwnership, name: &str, 
 }
 
 /// Each `maxInFlight` and `burst` that is below the number of workers with lanes.
-pub fn exceeded_limits(config: &RelayConfig, survey: &LaneOwnership) -> Vec<ExceededLimit> {
-    let of_relay = survey.workers.iter().filter(|it| it.live && it.relay_uid == config.relay_uid);
-    let workers = of_relay.filter(|it| !survey.lanes_of(&it.worker).is_empty()).count();
+pub fn exceeded_limits(config: &RelayConfig, ownership: &LaneOwnership) -> Vec<ExceededLimit> {
+    let of_relay = ownership.workers.iter().filter(|it| it.live && it.relay_uid == config.relay_uid);
+    let workers = of_relay.filter(|it| !ownership.lanes_of(&it.worker).is_empty()).count();
     let mut exceeded = Vec::new();
     for (name, destination) in &config.destinations {
         let limits = [

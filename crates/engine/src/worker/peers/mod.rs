@@ -17,16 +17,16 @@ use crate::{config::RelayConfig, late::LateMessages, outbox::evidence::Evidence}
 pub(super) struct Peers {
     /// By worker. The text tells whether a record has to be parsed again.
     records: BTreeMap<String, (String, WorkerRecord)>,
-    /// A running worker of the last survey is gone.
+    /// A running worker of the last read of the lanes is gone.
     pub has_lost_one: bool,
 }
 
 impl Peers {
-    pub fn read(&mut self, survey: &LaneOwnership, own_name: &str, config: &RelayConfig) {
+    pub fn read(&mut self, ownership: &LaneOwnership, own_name: &str, config: &RelayConfig) {
         let mut before = std::mem::take(&mut self.records);
         let record_of = |row: &WorkerRow| Some((row.health.clone()?, parse(row.health.as_ref()?, config)?));
         let is_peer = |row: &&WorkerRow| row.live && row.relay_uid == config.relay_uid && row.worker != own_name;
-        for row in survey.workers.iter().filter(is_peer) {
+        for row in ownership.workers.iter().filter(is_peer) {
             let known = before.remove(&row.worker).filter(|(text, _)| Some(text) == row.health.as_ref());
             self.records.extend(known.or_else(|| record_of(row)).map(|record| (row.worker.clone(), record)));
         }
@@ -46,8 +46,8 @@ impl Peers {
     }
 
     /// Those whose routes have the same hash as those of the worker `name`.
-    pub fn with_routes_of(&self, survey: &LaneOwnership, name: &str) -> impl Iterator<Item = &WorkerRecord> {
-        let hash = |name: &str| survey.workers.iter().find(|it| it.worker == name)?.config.rsplit('/').next();
+    pub fn with_routes_of(&self, ownership: &LaneOwnership, name: &str) -> impl Iterator<Item = &WorkerRecord> {
+        let hash = |name: &str| ownership.workers.iter().find(|it| it.worker == name)?.config.rsplit('/').next();
         self.named().filter(move |(other, _)| hash(other) == hash(name)).map(|(_, record)| record)
     }
 
@@ -58,8 +58,8 @@ impl Peers {
 }
 
 /// Returns the late messages in the records of all live workers.
-pub fn recorded_late_messages(survey: &LaneOwnership) -> Vec<LateMessages> {
-    let texts = survey.workers.iter().filter(|it| it.live).filter_map(|it| it.health.as_deref());
+pub fn recorded_late_messages(ownership: &LaneOwnership) -> Vec<LateMessages> {
+    let texts = ownership.workers.iter().filter(|it| it.live).filter_map(|it| it.health.as_deref());
     texts.filter_map(|text| serde_json::from_str::<Delays>(text).ok()).flat_map(|it| it.late).collect()
 }
 

@@ -148,7 +148,7 @@ impl WorkerRecord {
         text
     }
 
-    /// Whether nothing is under way that needs further surveys: a rollout, a stop, a comparison or a division of limits.
+    /// Whether nothing is under way that needs further reads of the lanes: a rollout, a stop, a comparison or a division of limits.
     pub fn is_settled(&self) -> bool {
         let is_in_question = self.findings.connectors.values().any(|it| it.cannot_connect() || it.refusal.is_some())
             || self.receivers.values().any(|it| !it.messages.is_empty());

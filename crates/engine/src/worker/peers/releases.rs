@@ -7,8 +7,8 @@ use super::WorkerRecord;
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// Returns the name of a live worker of this Relay next to which this release must not run.
-pub fn too_old_worker<'a>(survey: &'a LaneOwnership, relay_uid: &str) -> Option<&'a str> {
-    let mut workers = survey.workers.iter().filter(|it| it.live && it.relay_uid == relay_uid);
+pub fn too_old_worker<'a>(ownership: &'a LaneOwnership, relay_uid: &str) -> Option<&'a str> {
+    let mut workers = ownership.workers.iter().filter(|it| it.live && it.relay_uid == relay_uid);
     workers.find(|it| is_too_old(it.health.as_deref(), RELEASE)).map(|it| it.worker.as_str())
 }
 

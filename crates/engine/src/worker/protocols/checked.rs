@@ -5,7 +5,7 @@
 //! Each move of a lane raises its term by one. So a worker with other routes leaves a gap.
 
 use queuebox_core::{
-    Lane, LaneSet,
+    LaneSet,
     ports::lanes::{IN_RECOVERY, LaneOwnership},
 };
 
@@ -13,9 +13,9 @@ use crate::worker::peers::CheckedTerms;
 
 /// Joins what the workers with the same routes know. `own` has the lanes that the worker `name` has checked itself.
 /// Also returns the lanes that need no check if this worker starts on them now.
-pub fn update(survey: &LaneOwnership, name: &str, own: LaneSet, known: &[&CheckedTerms]) -> (CheckedTerms, LaneSet) {
+pub fn update(ownership: &LaneOwnership, name: &str, own: LaneSet, known: &[&CheckedTerms]) -> (CheckedTerms, LaneSet) {
     let (mut terms, mut lanes) = (CheckedTerms::new(), LaneSet::EMPTY);
-    for row in &survey.lanes {
+    for row in &ownership.lanes {
         // Terms go back when a backup is restored.
         let last =
             known.iter().filter_map(|terms| terms.get(&row.lane).copied()).filter(|term| *term <= row.term).max();

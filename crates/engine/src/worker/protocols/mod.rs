@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use queuebox_core::{
     Fault, LaneSet,
     ports::{Scope, Store, lanes::LaneOwnership},
+    routing::Router,
 };
 use tokio::{sync::watch, time::Instant};
 
@@ -46,7 +47,7 @@ use super::{
 };
 use crate::{
     config::RelayConfig,
-    lease::{Admission, HealthState, ImpairedWorker, SURVEY_AT_REST},
+    lease::{HealthState, ImpairedWorker, LANE_READ_AT_REST, RolloutState},
     outbox::{
         Share,
         dispatcher::{DispatcherState, TimeAtCpuLimit},
@@ -79,7 +80,7 @@ pub struct HealthOptions {
     pub time_at_cpu_limit: Option<TimeAtCpuLimit>,
 }
 
-/// Keeps the record of one worker. The lease manager calls it with each survey.
+/// Keeps the record of one worker. The lease manager calls it with each read of the lanes.
 pub(super) struct Protocols {
     config: Arc<RelayConfig>,
     attempts: Arc<Mutex<Attempts>>,
@@ -94,9 +95,9 @@ pub(super) struct Protocols {
     serving: Serving,
     limits: Limits,
     figures: FigureCounter,
-    /// The lanes of the outbox that need no [check](checked) if this worker starts on them before its next survey.
+    /// The lanes of the outbox that need no [check](checked) if this worker starts on them before its next read of the lanes.
     pub checked_lanes: LaneSet,
-    /// The time by which decisions are made. It stands still without surveys, so an outage of the database ends nothing.
+    /// The time by which decisions are made. It stands still without reads of the lanes, so an outage of the database ends nothing.
     clock: Duration,
     assessed_at: Instant,
 }
@@ -104,7 +105,7 @@ pub(super) struct Protocols {
 impl HealthState {
     /// The crashes after which a message is a dead letter. A worker on trial makes none.
     pub(super) fn max_crashes(&self, config: &RelayConfig) -> i32 {
-        if self.admission == Admission::Admitted { config.outbox.max_crashes } else { i32::MAX }
+        if self.rollout == RolloutState::Admitted { config.outbox.max_crashes } else { i32::MAX }
     }
 }
 
@@ -170,34 +171,34 @@ impl Protocols {
     }
 
     /// Renews the record and the decision of the worker that is registered as `name`, and the verdict on its template.
-    pub async fn renew(&mut self, store: &dyn Store, survey: &LaneOwnership, name: &str) -> Result<(), Fault> {
+    pub async fn renew(&mut self, store: &dyn Store, ownership: &LaneOwnership, name: &str) -> Result<(), Fault> {
         if self.own.rollout.is_candidate {
             self.rollout.load_verdict(store).await?;
         }
-        self.assess(survey, name, store.lane_count());
+        self.assess(ownership, name, store.lane_count());
         self.rollout.save_verdict(store, self.own.rollout.is_candidate).await
     }
 
-    fn assess(&mut self, survey: &LaneOwnership, name: &str, lane_count: u8) {
+    fn assess(&mut self, ownership: &LaneOwnership, name: &str, lane_count: u8) {
         let now = Instant::now();
-        self.clock += (now - std::mem::replace(&mut self.assessed_at, now)).min(SURVEY_AT_REST);
-        self.peers.read(survey, name, &self.config);
+        self.clock += (now - std::mem::replace(&mut self.assessed_at, now)).min(LANE_READ_AT_REST);
+        self.peers.read(ownership, name, &self.config);
         // A copy, so that the dispatcher can publish its next state while this worker holds the lock of its attempts.
         let dispatcher = self.dispatcher.borrow().clone();
         let mut own = self.own.clone();
         if !own.standing.is_stopping {
-            self.decide(&mut own, &dispatcher, survey.lanes_of(name), now);
+            self.decide(&mut own, &dispatcher, ownership.lanes_of(name), now);
         }
-        let is_stored = survey.workers.iter().any(|it| it.worker == name && it.health.as_ref() == Some(&self.text));
-        let workers = Workers { survey, own_name: name, lane_count, is_stored };
+        let is_stored = ownership.workers.iter().any(|it| it.worker == name && it.health.as_ref() == Some(&self.text));
+        let workers = Workers { ownership, own_name: name, lane_count, is_stored };
         own.shares = self.limits.reserve(&self.config, &dispatcher, &workers, &self.peers, now);
         own.receivers = receivers::compare(&self.config, &dispatcher, &mut self.attempts.lock(), &self.peers, now);
         own.delays = delays::find(&self.config, &self.surveyed.borrow(), &dispatcher);
         own.figures = self.figures.count(&self.own.figures, &self.config, self.peers.is_empty(), now);
         if self.config.routes_in_database() {
-            let known = self.peers.with_routes_of(survey, name).chain([&self.own]).map(|it| &it.checked_terms);
+            let known = self.peers.with_routes_of(ownership, name).chain([&self.own]).map(|it| &it.checked_terms);
             (own.checked_terms, self.checked_lanes) =
-                checked::update(survey, name, dispatcher.checked_lanes, &Vec::from_iter(known));
+                checked::update(ownership, name, dispatcher.checked_lanes, &Vec::from_iter(known));
         }
         if own != self.own {
             self.log_change(&own.standing);
@@ -248,8 +249,8 @@ impl Protocols {
     }
 
     /// Whether this worker may wait to be woken by the other live ones, if there are any.
-    pub fn is_settled(&self, survey: &LaneOwnership) -> bool {
-        let others = survey.workers.iter().filter(|it| it.live).count().saturating_sub(1);
+    pub fn is_settled(&self, ownership: &LaneOwnership) -> bool {
+        let others = ownership.workers.iter().filter(|it| it.live).count().saturating_sub(1);
         self.peers.all().filter(|it| it.is_settled() && self.own.is_settled()).count() == others
     }
 
@@ -295,7 +296,7 @@ impl Protocols {
         let outdated = self.peers.named().find(|(_, it)| it.delays.has_outdated_routes);
         let attempts = self.peers.named().map(|(name, it)| (name.to_owned(), it.figures.attempts.clone()));
         HealthState {
-            admission: self.rollout.admission.clone(),
+            rollout: self.rollout.state.clone(),
             blamed: self.rollout.blamed(),
             impaired: impaired.collect(),
             unproven: names(|it| it.is_unproven),

@@ -43,18 +43,18 @@ struct Reservation {
     is_short: bool,
 }
 
-/// The workers of a survey, as one of them sees them.
+/// The workers of a read of the lanes, as one of them sees them.
 pub struct Workers<'a> {
-    pub survey: &'a LaneOwnership,
+    pub ownership: &'a LaneOwnership,
     pub own_name: &'a str,
     pub lane_count: u8,
-    /// The survey shows the last record of this worker.
+    /// The read of the lanes shows the last record of this worker.
     pub is_stored: bool,
 }
 
 impl Workers<'_> {
     fn lanes_of(&self, worker: &str) -> usize {
-        self.survey.lanes_of(worker).len() as usize
+        self.ownership.lanes_of(worker).len() as usize
     }
 
     /// The part of `limit` that goes with this many lanes.
@@ -73,7 +73,7 @@ pub struct DestinationShare {
 }
 
 impl DestinationShare {
-    /// Takes a survey, with the reservations of the other live workers by their names.
+    /// Takes a read of the lanes, with the reservations of the other live workers by their names.
     pub fn update(
         &mut self,
         config: &DestinationConfig,

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::RATE_PARTS;
 use crate::{config::Rate, outbox::LimitUsage};
 
-/// The time over which a need is measured. It spans several surveys.
+/// The time over which a need is measured. It spans several reads of the lanes.
 const WINDOW: Duration = Duration::from_secs(2);
 /// A worker asks for this many times the rate that it uses.
 const HEADROOM: f64 = 1.1;

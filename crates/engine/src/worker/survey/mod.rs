@@ -33,7 +33,7 @@ use self::{
 };
 use super::{
     context::Context,
-    count_pace::COUNT_BOUND,
+    count_schedule::COUNT_BOUND,
     surveyed::{
         OVERDUE_US, Surveyed,
         held::{self, HeldKeys},

@@ -12,7 +12,7 @@ use queuebox_core::{
 use crate::{
     outbox::{Reason, SurveyedRow},
     worker::{
-        count_pace::COUNT_BOUND,
+        count_schedule::COUNT_BOUND,
         surveyed::{held, startable::Count},
     },
 };

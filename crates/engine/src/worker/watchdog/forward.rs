@@ -10,7 +10,7 @@ use tokio::{
 
 use super::{LOOK_EVERY, Streak, is_current, ticks};
 use crate::{
-    inbox::forward::{InboxAssignment, RelayHealth},
+    inbox::forward::{ForwardHealth, InboxAssignment},
     worker::{context::Context, maintenance::Backlog, surveyed::OVERDUE_US},
 };
 
@@ -19,7 +19,7 @@ pub(in crate::worker) struct ForwardWatchdog {
     pub wake: Arc<Notify>,
     pub context: Context,
     pub holding: watch::Receiver<Option<InboxAssignment>>,
-    pub health: watch::Receiver<RelayHealth>,
+    pub health: watch::Receiver<ForwardHealth>,
     pub stalled_since: watch::Sender<Option<Instant>>,
 }
 
@@ -46,7 +46,7 @@ impl ForwardWatchdog {
             let mut pushed = backlog.inbox.iter().filter(|source| source.consumption == Consumption::Push);
             is_current(backlog) && pushed.all(|source| source.oldest_pending_age_us < OVERDUE_US)
         };
-        if is_calm(&self.context.backlog.borrow()) || *self.health.borrow() != RelayHealth::default() {
+        if is_calm(&self.context.backlog.borrow()) || *self.health.borrow() != ForwardHealth::default() {
             return None;
         }
         let holding = self.holding.borrow().clone().filter(|holding| !holding.lanes.is_empty())?;

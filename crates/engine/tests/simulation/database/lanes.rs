@@ -95,7 +95,7 @@ impl Database {
         pauses.iter().map(pause).collect()
     }
 
-    pub fn survey(&self, scope: &str) -> LaneOwnership {
+    pub fn ownership(&self, scope: &str) -> LaneOwnership {
         let judged_at = self.takeover_time();
         let tables = self.lock();
         let lanes = tables.lanes.get(scope).into_iter().flatten().map(|(lane, (worker, term))| LaneRow {

@@ -12,7 +12,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{BreakerSettings, OutboxSettings},
-    lease::Admission,
+    lease::RolloutState,
     worker::{Worker, protocols::HealthOptions},
 };
 use rand::{
@@ -152,8 +152,8 @@ fn reports_failure(worker: &Worker) -> bool {
     worker.state().dispatcher.destinations[0].failing.is_some()
 }
 
-fn admission(worker: &Worker) -> Admission {
-    worker.state().lease.health.admission
+fn admission(worker: &Worker) -> RolloutState {
+    worker.state().lease.health.rollout
 }
 
 async fn stop(workers: Vec<Worker>) {
@@ -185,11 +185,11 @@ fn our_mistake_stalls_its_rollout(tier: Tier) {
         let new = world.start(Some("2/new"), mistake);
         let database = world.customers.database.clone();
         let judge = || {
-            let is_ready = new.iter().any(|it| admission(it) == Admission::Admitted);
-            assert!(!is_ready, "seed {seed}: {:?}", database.survey("outbox").workers);
+            let is_ready = new.iter().any(|it| admission(it) == RolloutState::Admitted);
+            assert!(!is_ready, "seed {seed}: {:?}", database.ownership("outbox").workers);
         };
         world.pass(90, judge).await;
-        assert!(new.iter().any(|it| matches!(admission(it), Admission::Blocked(_))), "seed {seed}");
+        assert!(new.iter().any(|it| matches!(admission(it), RolloutState::Blocked(_))), "seed {seed}");
         assert!(!old.iter().any(reports_failure), "seed {seed}");
     });
 }
@@ -205,14 +205,14 @@ fn a_large_tenant_or_host_fails_alone_and_stalls_no_rollout(tier: Tier) {
         let judge = || {
             assert!(!workers.iter().any(reports_failure), "seed {seed}");
             assert!(
-                !workers.iter().any(|it| matches!(admission(it), Admission::Blocked(_))),
+                !workers.iter().any(|it| matches!(admission(it), RolloutState::Blocked(_))),
                 "seed {seed}: {:?}",
-                database.survey("outbox").workers
+                database.ownership("outbox").workers
             );
         };
         // Attempts of workers on trial do not count for the disabling.
         world.pass(3 * DISABLE_AFTER_SECONDS, judge).await;
-        assert!(workers.iter().all(|it| admission(it) == Admission::Admitted), "seed {seed}");
+        assert!(workers.iter().all(|it| admission(it) == RolloutState::Admitted), "seed {seed}");
         assert_eq!((world.disabled("large"), world.disabled("ordinary")), (25, 0), "seed {seed}");
     });
 }

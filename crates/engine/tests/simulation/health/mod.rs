@@ -25,7 +25,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{BreakerSettings, DestinationConfig, OutboxSettings},
-    lease::{Admission, HealthState},
+    lease::{HealthState, RolloutState},
     worker::{Worker, protocols::HealthOptions},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -133,11 +133,11 @@ impl Pod {
     }
 
     fn is_ready(&self) -> bool {
-        self.health().admission == Admission::Admitted
+        self.health().rollout == RolloutState::Admitted
     }
 
     fn is_blocked(&self) -> bool {
-        matches!(self.health().admission, Admission::Blocked(_))
+        matches!(self.health().rollout, RolloutState::Blocked(_))
     }
 }
 
@@ -269,6 +269,6 @@ impl World {
 
     /// How often lanes of the outbox have changed their owner.
     fn moves(&self) -> i64 {
-        self.database.survey("outbox").lanes.iter().map(|lane| lane.term).sum()
+        self.database.ownership("outbox").lanes.iter().map(|lane| lane.term).sum()
     }
 }

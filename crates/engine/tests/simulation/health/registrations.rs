@@ -19,7 +19,7 @@ async fn a_late_registration_or_renewal_leaves_no_second_worker() {
         sleep(16 * SECOND).await;
         stuck.lock().unwrap().clear();
         sleep(SECOND).await;
-        let live = database.survey("outbox").workers.iter().filter(|it| it.live).count();
+        let live = database.ownership("outbox").workers.iter().filter(|it| it.live).count();
         assert_eq!((live, worker.state().lease.lanes), (1, (64, 64)), "{late}");
         worker.abort();
     }

@@ -9,7 +9,7 @@ use queuebox_core::{
     template::{Template, Vocabulary},
 };
 use queuebox_engine::inbox::{
-    forward::RelayConfig,
+    forward::ForwardConfig,
     intake::{Origins, SourceConfig, SourceKind},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
@@ -20,8 +20,8 @@ use tokio::{
 
 use super::{Plan, Process, World};
 
-pub fn forwarding(plan: &Plan) -> Option<RelayConfig> {
-    (plan.weather.received > 0).then(|| RelayConfig {
+pub fn forwarding(plan: &Plan) -> Option<ForwardConfig> {
+    (plan.weather.received > 0).then(|| ForwardConfig {
         poll_interval: Duration::from_millis(100),
         may_rest: false,
         batch_size: plan.batch_size,

@@ -140,6 +140,7 @@ async fn a_migration_that_waits_lets_the_application_insert(server: MySql) {
 
 async fn version_14_works_without_its_migration(server: MySql) {
     let h = version_14(server).await;
+    h.execute("ALTER TABLE queuebox_worker ADD COLUMN health MEDIUMTEXT").await;
     let w = World { store: h.store().await, h };
     let report = w.store.check().await.unwrap();
     assert!(report.version == 14 && report.notes.iter().any(|note| note.contains("queuebox migrate")), "{report:?}");
@@ -221,7 +222,7 @@ async fn defaults_for_interactive_users_change_nothing(server: MySql) {
     let w = World { h, store };
     let worker = w.owner().await;
     w.store.retire(&worker, LaneSet::EMPTY).await.unwrap();
-    let lanes = w.store.survey(Scope::Outbox).await.unwrap().lanes;
+    let lanes = w.store.ownership(Scope::Outbox).await.unwrap().lanes;
     assert!(lanes.len() == 64 && lanes.iter().all(|lane| lane.worker.is_none()), "{lanes:?}");
 }
 

@@ -72,7 +72,7 @@ async fn the_test_for_prepared_statements_leaves_none_on_the_server() {
     let direct = PostgresHarness::start(Setup::default()).await;
     let pooler = pgbouncer_with(&direct.server, PoolMode::Transaction, 1).await;
     let h = PooledHarness { direct, pooler };
-    h.store().await.survey(Scope::Outbox).await.unwrap();
+    h.store().await.ownership(Scope::Outbox).await.unwrap();
     let mut other = sqlx::PgConnection::connect(&h.pooler.url_of(&h.direct.database)).await.unwrap();
     let unknown = sqlx::raw_sql("SELECT name FROM pg_prepared_statements WHERE name NOT LIKE 'PGBOUNCER%'");
     assert_eq!(unknown.fetch_all(&mut other).await.unwrap().len(), 0);
@@ -91,7 +91,7 @@ async fn workers_ping_through_one_connection() {
         workers.spawn(async move {
             for _ in 0..100 {
                 store.ping().await?;
-                store.survey(Scope::Outbox).await?;
+                store.ownership(Scope::Outbox).await?;
             }
             store.close().await;
             Ok::<_, Fault>(())

@@ -109,7 +109,7 @@ async fn version_11_is_upgraded_and_keeps_its_indexes() {
     let worker = crate::worker::owner(&store).await;
     let polled = store.poll(&worker, &[], Some(&scan(10))).await.unwrap();
     assert_eq!(polled.scanned.iter().map(|row| row.position.id).collect::<Vec<_>>(), [id]);
-    assert!(store.survey(Scope::Outbox).await.unwrap().lanes.iter().all(|lane| lane.worker.is_some()));
+    assert!(store.ownership(Scope::Outbox).await.unwrap().lanes.iter().all(|lane| lane.worker.is_some()));
     h.execute(&format!("DROP OWNED BY {app}")).await;
     h.execute(&format!("DROP ROLE {app}")).await;
 }

@@ -31,10 +31,10 @@ pub async fn register(store: &PostgresStore) -> Fence {
 /// A worker that owns every lane of the outbox.
 pub async fn owner(store: &PostgresStore) -> Fence {
     let fence = register(store).await;
-    let survey = store.survey(Scope::Outbox).await.unwrap();
+    let ownership = store.ownership(Scope::Outbox).await.unwrap();
     let wanted: Vec<Take> = (0..64)
         .map(|lane| {
-            let row = survey.lanes.iter().find(|row| row.lane == lane);
+            let row = ownership.lanes.iter().find(|row| row.lane == lane);
             Take { lane, owner: row.and_then(|row| row.worker.clone()), term: row.map_or(0, |row| row.term) }
         })
         .collect();

@@ -498,8 +498,8 @@ async fn lane_of_a_dead_process_is_free_at_once() {
     let wish = |owner: Option<&str>, term| [Take { lane: 0, owner: owner.map(str::to_owned), term }];
     assert!(!first.take(&owner.fence, Scope::Outbox, &wish(None, 0)).await.unwrap().is_empty());
     let live = async || {
-        let survey = second.survey(Scope::Outbox).await.unwrap();
-        survey.workers.into_iter().filter(|worker| worker.live).map(|worker| worker.worker).collect::<Vec<_>>()
+        let ownership = second.ownership(Scope::Outbox).await.unwrap();
+        ownership.workers.into_iter().filter(|worker| worker.live).map(|worker| worker.worker).collect::<Vec<_>>()
     };
     assert_eq!(live().await, ["heir", "owner"]);
     assert!(second.take(&heir.fence, Scope::Outbox, &wish(Some("owner"), 1)).await.unwrap().is_empty());

@@ -16,11 +16,11 @@ use super::{
 };
 use crate::outbox::{
     holds::Holds,
+    questions::Questions,
     scheduler::{
         flow::{Access, Cohort, Kind},
         message::{Holder, QueueId},
     },
-    survey::Survey,
 };
 
 impl Queues {
@@ -198,18 +198,18 @@ impl Queues {
         self.blocked.distrust();
     }
 
-    pub fn next_survey_at(&self) -> Option<Instant> {
-        self.blocked.next_survey_at()
+    pub fn next_questions_at(&self) -> Option<Instant> {
+        self.blocked.next_questions_at()
     }
 
-    pub fn ask_about_blocked_keys(&mut self, survey: &mut Survey, now: Instant) {
-        self.blocked.ask(survey, now);
+    pub fn ask_about_blocked_keys(&mut self, questions: &mut Questions, now: Instant) {
+        self.blocked.ask(questions, now);
     }
 
     /// Rechecks the keys whose dead letter or retry is gone.
-    pub fn recheck_released_keys(&mut self, survey: &Survey) {
-        let holds = Holds::new(&self.routes, &survey.dead_letters);
-        for (queue, front) in self.blocked.take_released(survey, &holds, |lane| self.lanes.contains(lane)) {
+    pub fn recheck_released_keys(&mut self, questions: &Questions) {
+        let holds = Holds::new(&self.routes, &questions.dead_letters);
+        for (queue, front) in self.blocked.take_released(questions, &holds, |lane| self.lanes.contains(lane)) {
             if self.lanes.contains(front.lane) && !self.buffers.contains_key(&queue) {
                 self.want(queue, Holder::Recheck, None, front.position, front.lane);
             }

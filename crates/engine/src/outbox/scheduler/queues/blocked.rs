@@ -13,17 +13,17 @@ use tokio::time::Instant;
 
 use crate::outbox::{
     holds::Holds,
+    questions::Questions,
     scheduler::{Map, flow::GroupName, message::QueueId},
-    survey::Survey,
 };
 
-/// An entry that no survey checks is dropped after this time, because users may edit or delete the front of a queue.
+/// An entry that no question checks is dropped after this time, because users may edit or delete the front of a queue.
 const CACHED_FOR: Duration = Duration::from_secs(60);
-const SURVEY_EVERY: Duration = Duration::from_secs(1);
-/// A survey asks about this many rows at most.
-const SURVEY_ROWS: usize = 1_000;
-/// The database reads the payload of a retry to measure it. A survey ends after this many bytes.
-const SURVEY_BYTES: u64 = 1 << 20;
+const ASK_EVERY: Duration = Duration::from_secs(1);
+/// One poll asks about this many rows at most.
+const ASKED_ROWS_MAX: usize = 1_000;
+/// The database reads the payload of a retry to measure it. The questions of a poll end after this many bytes.
+const ASKED_BYTES_MAX: u64 = 1 << 20;
 
 /// Why the first row of a queue waits.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub struct Front {
 }
 
 impl Front {
-    fn is_surveyed(&self) -> bool {
+    fn is_asked_about(&self) -> bool {
         matches!(self.reason, Reason::Retry { .. } | Reason::DeadLetter)
     }
 }
@@ -61,10 +61,10 @@ pub struct BlockedKeys {
     capacity: usize,
     /// Entries with [`Reason::Cohort`] that were added since those last had to make room.
     added_for_cohorts: usize,
-    /// The queues that the current round of surveys has still to ask about, and those of the running survey.
+    /// The queues that the current round of questions has still to ask about, and those of the running poll.
     to_ask: VecDeque<QueueId>,
     asked: Vec<(QueueId, Position, Reason)>,
-    next_survey_at: Option<Instant>,
+    next_questions_at: Option<Instant>,
 }
 
 impl BlockedKeys {
@@ -76,7 +76,7 @@ impl BlockedKeys {
             added_for_cohorts: 0,
             to_ask: VecDeque::new(),
             asked: Vec::new(),
-            next_survey_at: None,
+            next_questions_at: None,
         }
     }
 
@@ -88,8 +88,8 @@ impl BlockedKeys {
         }
         if self.fronts.len() < self.capacity {
             self.added_for_cohorts += usize::from(front.reason == Reason::Cohort);
-            if front.is_surveyed() {
-                self.next_survey_at.get_or_insert(front.read_at + SURVEY_EVERY);
+            if front.is_asked_about() {
+                self.next_questions_at.get_or_insert(front.read_at + ASK_EVERY);
             }
             self.fronts.insert(queue, (front, self.generation));
         }
@@ -144,34 +144,34 @@ impl BlockedKeys {
     /// A sweep may take longer than [`CACHED_FOR`], so what the last one has seen stays in any case.
     pub fn expire(&mut self, now: Instant) {
         self.fronts
-            .retain(|_, (it, seen)| it.is_surveyed() || *seen == self.generation || now < it.read_at + CACHED_FOR);
+            .retain(|_, (it, seen)| it.is_asked_about() || *seen == self.generation || now < it.read_at + CACHED_FOR);
     }
 
-    pub fn next_survey_at(&self) -> Option<Instant> {
-        self.next_survey_at
+    pub fn next_questions_at(&self) -> Option<Instant> {
+        self.next_questions_at
     }
 
-    /// Adds the rows whose turn it is to a survey.
-    pub fn ask(&mut self, survey: &mut Survey, now: Instant) {
+    /// Adds the rows whose turn it is to the questions.
+    pub fn ask(&mut self, questions: &mut Questions, now: Instant) {
         self.asked.clear();
-        if self.next_survey_at.is_none_or(|at| now < at) {
+        if self.next_questions_at.is_none_or(|at| now < at) {
             return;
         }
         if self.to_ask.is_empty() {
-            let surveyed = self.fronts.iter().filter(|(_, (front, _))| front.is_surveyed());
-            self.to_ask = surveyed.map(|(queue, _)| queue.clone()).collect();
+            let open = self.fronts.iter().filter(|(_, (front, _))| front.is_asked_about());
+            self.to_ask = open.map(|(queue, _)| queue.clone()).collect();
         }
-        self.next_survey_at = (!self.to_ask.is_empty()).then_some(now + SURVEY_EVERY);
+        self.next_questions_at = (!self.to_ask.is_empty()).then_some(now + ASK_EVERY);
         let mut read = 0;
-        while self.asked.len() < SURVEY_ROWS
-            && read < SURVEY_BYTES
+        while self.asked.len() < ASKED_ROWS_MAX
+            && read < ASKED_BYTES_MAX
             && let Some(queue) = self.to_ask.pop_front()
         {
             let (Some((front, _)), QueueId::Key(of_key)) = (self.fronts.get(&queue), &queue) else { continue };
             match front.reason {
-                Reason::DeadLetter => survey.held_keys.push(of_key.key.clone()),
+                Reason::DeadLetter => questions.held_keys.push(of_key.key.clone()),
                 Reason::Retry { bytes } => {
-                    survey.retries.push(front.position.id);
+                    questions.retries.push(front.position.id);
                     read += bytes;
                 }
                 Reason::Cohort | Reason::Destination => continue,
@@ -180,14 +180,14 @@ impl BlockedKeys {
         }
     }
 
-    /// Removes and returns the queues whose first row the survey has not found, and those of lanes that are not ours.
+    /// Removes and returns the queues whose first row the answers lack, and those of lanes that are not ours.
     pub fn take_released(
         &mut self,
-        survey: &Survey,
+        questions: &Questions,
         holds: &Holds,
         is_ours: impl Fn(Lane) -> bool,
     ) -> Vec<(QueueId, Front)> {
-        let pending: HashSet<_> = survey.pending_retries.iter().collect();
+        let pending: HashSet<_> = questions.pending_retries.iter().collect();
         let released = self.asked.drain(..).filter_map(|(queue, position, reason)| {
             let is_there = match &queue {
                 QueueId::Key(queue) if reason == Reason::DeadLetter => holds.end_of(queue) == Some(position),

@@ -64,7 +64,7 @@ pub struct Receiver {
 
 /// Whether a row may be claimed now.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Admission {
+pub enum ClaimDecision {
     Admitted,
     /// It waits, and so do the keys behind it.
     Waits,
@@ -100,20 +100,20 @@ pub struct Claims {
 
 impl Claims {
     /// Counts the row as claimed, if it may join those that are.
-    pub fn admit(&mut self, row: &FoundRow, receiver: Receiver, config: &RelayConfig, now: Instant) -> Admission {
+    pub fn admit(&mut self, row: &FoundRow, receiver: Receiver, config: &RelayConfig, now: Instant) -> ClaimDecision {
         let suspicion = Suspicion::of(row, &config.outbox);
         let new = Claim { id: row.position.id, receiver, suspicion, has_joined: false, sent_at: None };
         // Rows with fewer crashes get a head start. If one of them is the poison message, it then adds no crash to the others.
         let head_start = HEAD_START * (row.crashes.clamp(1, HEAD_STARTS_MAX + 1) - 1).unsigned_abs();
         if now < *self.recovery_began.get_or_insert(now) + head_start {
-            return Admission::StepsAside;
+            return ClaimDecision::StepsAside;
         }
         if !self.is_turn_of_suspects(now) {
             self.next_suspect = None;
         }
         let admission =
             if suspicion.is_suspect() { self.admit_suspect(&new, now) } else { self.admit_other(&new, config, now) };
-        if admission == Admission::Admitted {
+        if admission == ClaimDecision::Admitted {
             self.claimed.push(new);
         }
         admission
@@ -127,35 +127,35 @@ impl Claims {
         self.round_began.is_some_and(|at| now < at + ROUND / 2)
     }
 
-    fn admit_suspect(&mut self, new: &Claim, now: Instant) -> Admission {
+    fn admit_suspect(&mut self, new: &Claim, now: Instant) -> ClaimDecision {
         let excludes = |other: &Claim| {
             other.suspicion == Suspicion::LastChance || (other.suspicion.is_suspect() && other.receiver == new.receiver)
         };
         if self.claimed.iter().any(excludes) {
-            return Admission::StepsAside;
+            return ClaimDecision::StepsAside;
         }
         if self.round_began.is_none_or(|at| now >= at + ROUND) {
             self.round_began = Some(now);
         }
         if !self.is_turn_of_suspects(now) {
-            return Admission::StepsAside;
+            return ClaimDecision::StepsAside;
         }
         // The least suspicious row goes first, because it is the least likely to end this worker.
         if self.next_suspect.is_some_and(|(id, suspicion)| id != new.id && suspicion <= new.suspicion) {
-            return Admission::StepsAside;
+            return ClaimDecision::StepsAside;
         }
         if self.claimed.iter().any(|other| other.is_busy(now)) {
             self.next_suspect = Some((new.id, new.suspicion));
-            return Admission::Waits;
+            return ClaimDecision::Waits;
         }
         self.next_suspect = None;
-        Admission::Admitted
+        ClaimDecision::Admitted
     }
 
     /// The bounds hold for each destination, or a slow one would fill them.
-    fn admit_other(&self, new: &Claim, config: &RelayConfig, now: Instant) -> Admission {
+    fn admit_other(&self, new: &Claim, config: &RelayConfig, now: Instant) -> ClaimDecision {
         if self.next_suspect.is_some() || self.claimed.iter().any(|it| it.suspicion.is_suspect() && it.is_busy(now)) {
-            return Admission::Waits;
+            return ClaimDecision::Waits;
         }
         let of_destination = self.claimed.iter().filter(|it| it.receiver.destination == new.receiver.destination);
         let counted = of_destination.filter(|it| it.receiver == new.receiver || it.is_busy(now));
@@ -164,7 +164,7 @@ impl Claims {
         let has_room = counted.count() - joined < config.bounds.claims
             && joined < JOINED_MAX
             && (new.suspicion == Suspicion::None || crashed < config.bounds.crashed_claims);
-        if has_room { Admission::Admitted } else { Admission::Waits }
+        if has_room { ClaimDecision::Admitted } else { ClaimDecision::Waits }
     }
 
     /// Counts a row as claimed that shares the request of an admitted one.

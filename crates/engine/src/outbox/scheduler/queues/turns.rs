@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     Outlet, Queues,
-    claims::{Admission, Receiver, needs_claim},
+    claims::{ClaimDecision, Receiver, needs_claim},
     ready::Group,
 };
 use crate::outbox::scheduler::{
@@ -106,8 +106,8 @@ impl Queues {
             if is_claim && let Some(row) = to_claim {
                 let receiver = Receiver { destination: to, group: id.group };
                 let admission = self.claims.admit(row, receiver, &self.config, now);
-                if admission != Admission::Admitted {
-                    passed = if admission == Admission::StepsAside { passed + 1 } else { PASSED_MAX };
+                if admission != ClaimDecision::Admitted {
+                    passed = if admission == ClaimDecision::StepsAside { passed + 1 } else { PASSED_MAX };
                     self.wake_at(now + ASK_AGAIN_AFTER);
                     continue;
                 }

@@ -14,7 +14,7 @@ use queuebox_core::{
 
 pub use self::repeats::{Repeat, WriteFailure};
 use super::message::{Message, Messages, QueueId, Stage};
-use crate::{config::RelayConfig, outbox::survey::Survey};
+use crate::{config::RelayConfig, outbox::questions::Questions};
 
 /// A tenant may have thousands of endpoints. With this many copies waiting for a statement, further decisions wait.
 const COPIES_MAX: usize = 4_000;
@@ -33,14 +33,14 @@ pub struct Statement {
     /// The messages that it writes.
     pub ids: Vec<Uuid>,
     /// To be answered before the request.
-    pub survey: Survey,
+    pub questions: Questions,
     /// An earlier try may have written them, so a row that has changed is no news.
     pub(super) is_repeat: bool,
 }
 
 impl Statement {
     /// The messages must all be in the same stage.
-    pub(super) fn new(started: &Messages, ids: Vec<Uuid>, read: Option<Read>, survey: Survey) -> Self {
+    pub(super) fn new(started: &Messages, ids: Vec<Uuid>, read: Option<Read>, questions: Questions) -> Self {
         let (mut claims, mut routings, mut settles) = (Vec::new(), Vec::new(), Vec::new());
         for message in ids.iter().filter_map(|id| started.get(id)) {
             let (position, version) = (message.row.position, message.row.version);
@@ -64,11 +64,11 @@ impl Statement {
             (_, false) => Request::Route(routings),
             _ => Request::Poll(settles, read),
         };
-        Self { request, ids, survey, is_repeat: false }
+        Self { request, ids, questions, is_repeat: false }
     }
 
     fn without_read(started: &Messages, ids: Vec<Uuid>) -> Option<Self> {
-        (!ids.is_empty()).then(|| Self::new(started, ids, None, Survey::default()))
+        (!ids.is_empty()).then(|| Self::new(started, ids, None, Questions::default()))
     }
 }
 

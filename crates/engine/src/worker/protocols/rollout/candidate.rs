@@ -9,16 +9,16 @@
 //!         └──────────its messages fail, or would end────────┘
 //! ```
 //!
-//! The running workers get the messages of a failed trial next, which confirms or excuses its [`Obstacles`].
+//! The running workers get the messages of a failed trial next, which confirms or excuses its [`Objections`].
 
 use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    objections::{Obstacles, Subject},
+    objections::{Objections, Subject},
     verdicts::Verdict,
 };
 use crate::{
-    lease::Admission,
+    lease::RolloutState,
     outbox::{
         evidence::{Connection, Deliveries, Digest, Evidence, endings::TrialResults, routes::RouteChange},
         trial::NonDelivery,
@@ -31,7 +31,7 @@ use crate::{
 
 /// How long a trial waits for messages once it has lanes.
 const TRIAL: Duration = Duration::from_secs(8);
-/// The limit of a trial without lanes, with too few failures for a result, or with an obstacle that a later message may end.
+/// The limit of a trial without lanes, with too few failures for a result, or with an objection that a later message may end.
 const TRIAL_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed trial. It doubles with each one, because they delay messages.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -60,7 +60,7 @@ pub struct Situation<'a> {
 
 #[derive(Default)]
 pub struct Candidate {
-    obstacles: Obstacles,
+    objections: Objections,
     phase: Phase,
     failed_trials: u32,
     /// When it has last seen a running worker, or has taken over the check from another pod.
@@ -104,7 +104,7 @@ impl Situation<'_> {
         self.running().chain([self.own]).any(|it| it.findings.paused.contains_key(destination))
     }
 
-    /// Whether a check is outstanding that could reveal an obstacle.
+    /// Whether a check is outstanding that could reveal an objection.
     fn awaits_check(&self) -> bool {
         self.own.findings.connectors.iter().any(|(connector, own)| {
             let is_excused = self.running_shows(connector, Evidence::cannot_connect);
@@ -118,20 +118,20 @@ impl Situation<'_> {
 impl Candidate {
     /// What the other pods of its template must know, once there has been something to compare with.
     pub fn verdict(&self) -> Option<Verdict> {
-        self.compared_at.map(|_| self.obstacles.verdict())
+        self.compared_at.map(|_| self.objections.verdict())
     }
 
     pub fn blamed(&self) -> Vec<queuebox_core::blame::Part> {
-        self.obstacles.blamed()
+        self.objections.blamed()
     }
 
     pub fn withheld(&self) -> BTreeSet<Digest> {
-        self.obstacles.withheld()
+        self.objections.withheld()
     }
 
-    pub fn decide(&mut self, situation: &Situation<'_>) -> (Decision, Admission) {
+    pub fn decide(&mut self, situation: &Situation<'_>) -> (Decision, RolloutState) {
         if situation.twins().any(|it| !it.rollout.is_candidate) {
-            return (Decision::default(), Admission::Admitted);
+            return (Decision::default(), RolloutState::Admitted);
         }
         let takes_over = self.compared_at.is_none() && situation.stored.is_some();
         if takes_over || situation.running().next().is_some() {
@@ -143,23 +143,24 @@ impl Candidate {
         let situation = &Situation { is_interrupted: self.is_interrupted && absence < ABSENCE_MAX, ..*situation };
 
         let had_trial = matches!(self.phase, Phase::Trial { .. });
-        self.obstacles.update(situation, had_trial, takes_over);
+        self.objections.update(situation, had_trial, takes_over);
         let needs_no_messages = |it: &Subject| matches!(it, Subject::Routes | Subject::Connection(_));
-        let is_checking = awaits_resume || situation.awaits_check() || self.obstacles.subjects().any(needs_no_messages);
+        let is_checking =
+            awaits_resume || situation.awaits_check() || self.objections.subjects().any(needs_no_messages);
         self.phase = if is_checking { Phase::Checking } else { self.next_phase(situation) };
-        if !is_checking && self.obstacles.is_empty() && self.is_done(situation) {
-            return (Decision::default(), Admission::Admitted);
+        if !is_checking && self.objections.is_empty() && self.is_done(situation) {
+            return (Decision::default(), RolloutState::Admitted);
         }
         let has_trial = matches!(self.phase, Phase::Trial { .. });
         let tries_again = has_trial && !had_trial;
         if tries_again {
-            self.obstacles.begin_trial();
+            self.objections.begin_trial();
         }
-        let Verdict { subjects, text, .. } = self.obstacles.verdict();
-        let admission = if subjects.is_empty() { Admission::Checking } else { Admission::Blocked(text.clone()) };
+        let Verdict { subjects, text, .. } = self.objections.verdict();
+        let state = if subjects.is_empty() { RolloutState::Checking } else { RolloutState::Blocked(text.clone()) };
         // Without running workers it delivers what it can.
         let is_aside = !has_trial && absence < PAUSE_MIN;
-        (Decision { is_aside, trouble: (!text.is_empty()).then_some(text), tries_again }, admission)
+        (Decision { is_aside, trouble: (!text.is_empty()).then_some(text), tries_again }, state)
     }
 
     /// Whether this worker has yet to deliver to a destination that may work for the running ones.
@@ -167,11 +168,11 @@ impl Candidate {
         let subject = Subject::Deliveries(destination.clone());
         let is_presumed = self.is_interrupted || situation.is_paused(destination);
         !own.has_delivered
-            && !self.obstacles.is_excused(&subject)
+            && !self.objections.is_excused(&subject)
             && subject.works_for_others(situation).unwrap_or(is_presumed)
     }
 
-    /// Those of these destinations at which messages have failed. A twin counts too, because it may soon have an obstacle.
+    /// Those of these destinations at which messages have failed. A twin counts too, because it may soon have an objection.
     fn failing<'a>(&'a self, situation: &'a Situation<'_>) -> impl Iterator<Item = &'a Connector> {
         let fails = |it: &Evidence| it.deliveries == Deliveries::Fail;
         let all = situation.own.destinations().chain(&situation.own.findings.paused);
@@ -189,7 +190,7 @@ impl Candidate {
             let is_in_use = situation.running_shows(destination, |it| it.delivers() && it.is_in_use);
             is_in_use && own.connects() && self.is_open(destination, own, situation)
         };
-        let mut topics = situation.delivered_by_others().filter(|it| !self.obstacles.is_topic_excused(it));
+        let mut topics = situation.delivered_by_others().filter(|it| !self.objections.is_topic_excused(it));
         situation.is_interrupted
             || (situation.may_deliver && own.destinations().any(is_awaited))
             || topics.any(|topic| routes.needs_messages(topic, &results.used_routes))
@@ -211,13 +212,13 @@ impl Candidate {
     fn next_phase(&mut self, situation: &Situation<'_>) -> Phase {
         let (own, now) = (situation.own, situation.now);
         let refused = || {
-            self.obstacles.subjects().filter_map(|it| if let Subject::Deliveries(to) = it { Some(to) } else { None })
+            self.objections.subjects().filter_map(|it| if let Subject::Deliveries(to) = it { Some(to) } else { None })
         };
         let is_needed =
             |to| !situation.is_paused(to) && !situation.running_shows(to, |it| it.deliveries == Deliveries::Succeed);
         // The running workers end the messages of a twin only when no worker with newer routes has lanes.
         let twin_awaits_answer = situation.twins().any(|it| it.standing.is_aside && !it.rollout.withheld.is_empty());
-        let pause = if situation.have_secrets_changed || (self.obstacles.is_empty() && !twin_awaits_answer) {
+        let pause = if situation.have_secrets_changed || (self.objections.is_empty() && !twin_awaits_answer) {
             Duration::ZERO
         } else if refused().any(is_needed) {
             PAUSE_MIN
@@ -225,12 +226,12 @@ impl Candidate {
             PAUSE.saturating_mul(2_u32.saturating_pow(self.failed_trials.saturating_sub(1))).min(PAUSE_MAX)
         };
         let is_long = self
-            .obstacles
+            .objections
             .subjects()
             .any(|it| !matches!(it, Subject::Topic(ending, _) if *ending != NonDelivery::Dropped));
         let has_failed = twin_awaits_answer
             || refused().any(|to| own.shows(to, |it| it.refusal.is_some()))
-            || (!self.obstacles.is_empty() && self.has_trial_lasted(is_long, now));
+            || (!self.objections.is_empty() && self.has_trial_lasted(is_long, now));
         match self.phase {
             Phase::Trial { .. } if has_failed => {
                 self.failed_trials += 1;

@@ -20,7 +20,7 @@ use self::{
 use super::{HealthOptions, serving::Decision};
 use crate::{
     config::RelayConfig,
-    lease::Admission,
+    lease::RolloutState,
     outbox::{
         evidence::{
             attempts::{self, Attempts},
@@ -39,11 +39,11 @@ pub(super) struct Rollout {
     remote_workers: Vec<WorkerRecord>,
     /// `None` outside of Kubernetes, and once the database knows that this worker's template has passed.
     verdicts: Option<Verdicts>,
-    /// The verdict on its template that the database had at the last survey.
+    /// The verdict on its template that the database had at the last read of the lanes.
     stored: Option<Verdict>,
     /// What limits this worker until it has passed.
     pub terms: Terms,
-    pub admission: Admission,
+    pub state: RolloutState,
 }
 
 /// What a candidate knows of itself besides the records.
@@ -62,13 +62,13 @@ impl Rollout {
             verdicts: options.template.as_ref().map(|template| Verdicts::new(&config, template)),
             stored: None,
             terms: Terms { routes: RouteChange::new(config.clone()), new_destinations: BTreeSet::new() },
-            admission: if options.is_candidate { Admission::Checking } else { Admission::Admitted },
+            state: if options.is_candidate { RolloutState::Checking } else { RolloutState::Admitted },
             config,
         }
     }
 
     pub fn has_passed(&self) -> bool {
-        self.admission == Admission::Admitted
+        self.state == RolloutState::Admitted
     }
 
     /// Whether the check has begun next to running workers.
@@ -90,7 +90,7 @@ impl Rollout {
         let Some(verdicts) = self.verdicts else { return Ok(()) };
         self.stored = verdicts.load(store).await?;
         if verdicts.has_passed(store).await? {
-            self.admission = Admission::Admitted;
+            self.state = RolloutState::Admitted;
         }
         Ok(())
     }
@@ -162,7 +162,7 @@ impl Rollout {
             };
         }
         let fan_outs = self.config.routes.iter().map(|route| &route.destinations).filter(|names| names.len() > 1);
-        let (decision, admission) = self.candidate.decide(&Situation {
+        let (decision, state) = self.candidate.decide(&Situation {
             own,
             others: &Vec::from_iter(peers.all().chain(&self.remote_workers)),
             routes: &self.terms.routes,
@@ -174,7 +174,7 @@ impl Rollout {
             have_secrets_changed: at.have_secrets_changed,
             now: at.clock,
         });
-        self.admission = admission;
+        self.state = state;
         decision
     }
 }

@@ -6,7 +6,7 @@
 //!                        └─ ends if it succeeds here, or fails for them too        └─ ends only if it succeeds here
 //! ```
 //!
-//! Time ends no obstacle. Running workers that are paused, restarted or away neither confirm nor excuse one.
+//! Time ends no objection. Running workers that are paused, restarted or away neither confirm nor excuse one.
 //! An outage of the receiver excuses only the failures that it can explain.
 
 use std::{
@@ -26,8 +26,8 @@ use crate::{
 };
 
 const CONFIRMED_AFTER: Duration = Duration::from_secs(15);
-/// No further topic becomes an obstacle while there are this many.
-const OBSTACLES_MAX: usize = 10;
+/// No further topic becomes an objection while there are this many.
+const OBJECTIONS_MAX: usize = 10;
 const ENDINGS: [NonDelivery; 3] = [NonDelivery::Dropped, NonDelivery::Unroutable, NonDelivery::Undeliverable];
 const TO_DROP: &str = "to drop it, add a `drop` route that names it";
 
@@ -44,7 +44,7 @@ pub enum Subject {
 }
 
 #[derive(Default)]
-struct Obstacle {
+struct Objection {
     text: String,
     /// For how long the running workers have done better.
     lasted: Duration,
@@ -53,8 +53,8 @@ struct Obstacle {
 }
 
 #[derive(Default)]
-pub struct Obstacles {
-    open: BTreeMap<Subject, Obstacle>,
+pub struct Objections {
+    open: BTreeMap<Subject, Objection>,
     /// All messages of these subjects have failed for running workers too.
     excused: BTreeSet<Subject>,
     /// A destination that refused everything has accepted a message. That explains the dead letters of single topics.
@@ -121,7 +121,7 @@ impl Subject {
     }
 }
 
-impl Obstacles {
+impl Objections {
     pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
         self.open.keys()
     }
@@ -141,9 +141,9 @@ impl Obstacles {
     /// The open subjects, with their reasons.
     pub fn verdict(&self) -> Verdict {
         let mut texts: Vec<&str> = Vec::new();
-        for obstacle in self.open.values() {
-            if !texts.iter().any(|it| it.contains(&obstacle.text)) {
-                texts.push(&obstacle.text);
+        for objection in self.open.values() {
+            if !texts.iter().any(|it| it.contains(&objection.text)) {
+                texts.push(&objection.text);
             }
         }
         let subjects = |are_confirmed| {
@@ -194,15 +194,15 @@ impl Obstacles {
             .running()
             .flat_map(|it| it.findings.also_failed.iter().map(digest).chain(it.rollout.also_ended.clone()));
         let failed: BTreeSet<Digest> = failed.collect();
-        for (subject, mut obstacle) in std::mem::take(&mut self.open) {
+        for (subject, mut objection) in std::mem::take(&mut self.open) {
             if self.has_succeeded(&subject, situation) {
                 self.has_recovered |= matches!(subject, Subject::Deliveries(_));
                 continue;
             }
-            if !obstacle.is_confirmed() {
-                let had_messages = !obstacle.messages.is_empty();
-                obstacle.messages.retain(|message| !failed.contains(message));
-                if (had_messages && obstacle.messages.is_empty()) || subject.is_of_failing_groups(situation) {
+            if !objection.is_confirmed() {
+                let had_messages = !objection.messages.is_empty();
+                objection.messages.retain(|message| !failed.contains(message));
+                if (had_messages && objection.messages.is_empty()) || subject.is_of_failing_groups(situation) {
                     self.excused.insert(subject);
                     continue;
                 }
@@ -210,12 +210,12 @@ impl Obstacles {
                     Some(false) => continue,
                     Some(true) if subject.may_be_of_failing_groups(situation) => {}
                     Some(true) if has_handed_back || !matches!(subject, Subject::Topic(..)) => {
-                        obstacle.lasted += elapsed
+                        objection.lasted += elapsed
                     }
                     _ => {}
                 }
             }
-            self.open.insert(subject, obstacle);
+            self.open.insert(subject, objection);
         }
     }
 
@@ -252,7 +252,7 @@ impl Obstacles {
         {
             known.extend(ENDINGS.map(|ending| Subject::Topic(ending, topic.clone())));
         }
-        let new = || Obstacle { text: stored.text.clone(), ..Obstacle::default() };
+        let new = || Objection { text: stored.text.clone(), ..Objection::default() };
         for subject in known.iter().filter(|it| takes_over && stored.suspected.contains(&it.digest())) {
             self.open.entry(subject.clone()).or_insert_with(new);
         }
@@ -270,23 +270,23 @@ impl Obstacles {
         if let Some(topic) = lost {
             self.lost_topic.get_or_insert_with(|| topic.clone());
             let text = format!("no route for topic {topic:?}, which the running workers deliver ({TO_DROP})");
-            self.open.entry(Subject::Routes).or_insert(Obstacle {
+            self.open.entry(Subject::Routes).or_insert(Objection {
                 text,
                 lasted: CONFIRMED_AFTER,
-                ..Obstacle::default()
+                ..Objection::default()
             });
         }
         for (connector, own) in &situation.own.findings.connectors {
             if let Connection::Fails(reason) = &own.connection
-                && let Some(obstacle) = self.suspect(Subject::Connection(connector.clone()), situation)
+                && let Some(objection) = self.suspect(Subject::Connection(connector.clone()), situation)
             {
-                obstacle.text = format!("{connector}: {reason}");
+                objection.text = format!("{connector}: {reason}");
             }
             if let Some(refusal) = own.refusal.as_ref().filter(|_| own.connects())
-                && let Some(obstacle) = self.suspect(Subject::Deliveries(connector.clone()), situation)
+                && let Some(objection) = self.suspect(Subject::Deliveries(connector.clone()), situation)
             {
-                obstacle.text = format!("{connector}: {}", refusal.reason);
-                obstacle.messages = refusal.messages.iter().map(digest).collect();
+                objection.text = format!("{connector}: {}", refusal.reason);
+                objection.messages = refusal.messages.iter().map(digest).collect();
             }
         }
     }
@@ -294,19 +294,19 @@ impl Obstacles {
     fn add_endings(&mut self, situation: &Situation<'_>) {
         for ((ending, topic), (code, messages)) in &situation.results.withheld {
             let subject = Subject::Topic(*ending, topic.clone());
-            if (self.open.len() < OBSTACLES_MAX || self.open.contains_key(&subject))
-                && let Some(obstacle) = self.suspect(subject, situation)
+            if (self.open.len() < OBJECTIONS_MAX || self.open.contains_key(&subject))
+                && let Some(objection) = self.suspect(subject, situation)
             {
                 let hint = if *ending == NonDelivery::Dropped { format!(" ({TO_DROP})") } else { String::new() };
-                obstacle.text =
+                objection.text =
                     format!("topic {topic:?}, which the running workers deliver, would end as `{code}`{hint}");
-                obstacle.messages.extend(messages.iter().take(MESSAGES_MAX - obstacle.messages.len()));
+                objection.messages.extend(messages.iter().take(MESSAGES_MAX - objection.messages.len()));
             }
         }
     }
 
-    /// The obstacle for something that fails here, unless that does not count.
-    fn suspect(&mut self, subject: Subject, situation: &Situation<'_>) -> Option<&mut Obstacle> {
+    /// The objection for something that fails here, unless that does not count.
+    fn suspect(&mut self, subject: Subject, situation: &Situation<'_>) -> Option<&mut Objection> {
         let counts = !self.is_excused(&subject)
             && !self.has_succeeded(&subject, situation)
             && subject.works_for_others(situation).unwrap_or(situation.is_interrupted);
@@ -314,7 +314,7 @@ impl Obstacles {
     }
 }
 
-impl Obstacle {
+impl Objection {
     fn is_confirmed(&self) -> bool {
         self.lasted >= CONFIRMED_AFTER
     }

@@ -7,7 +7,7 @@ use crate::{
     worker::peers::{Connector, Peers, WorkerRecord},
 };
 
-/// `None` until the first survey.
+/// `None` until the first read of the lanes.
 #[derive(Default)]
 pub struct Unproven(Option<BTreeSet<Connector>>);
 

@@ -14,7 +14,7 @@ use std::{
 
 use queuebox_core::message::State;
 use queuebox_engine::{
-    lease::Admission,
+    lease::RolloutState,
     worker::{Worker, protocols::HealthOptions},
 };
 use rand::RngExt;
@@ -54,8 +54,8 @@ struct Rollout<'a> {
     expected: BTreeSet<u128>,
 }
 
-fn admission(worker: &Worker) -> Admission {
-    worker.state().lease.health.admission
+fn admission(worker: &Worker) -> RolloutState {
+    worker.state().lease.health.rollout
 }
 
 impl<'a> Rollout<'a> {
@@ -98,7 +98,7 @@ impl<'a> Rollout<'a> {
     async fn within(&mut self, seconds: u32, holds: impl Fn(&Self) -> bool) -> bool {
         for _ in 0..seconds {
             // A check sees only the messages that come while it runs.
-            let is_checking = self.new.is_empty() || self.new.iter().any(|it| admission(it) == Admission::Checking);
+            let is_checking = self.new.is_empty() || self.new.iter().any(|it| admission(it) == RolloutState::Checking);
             for topic in TOPICS.repeat(if is_checking { 3 } else { self.world.rng.random_bool(0.3).into() }) {
                 let row = row(
                     &self.world.database,
@@ -130,11 +130,11 @@ impl<'a> Rollout<'a> {
     }
 
     fn is_ready(&self) -> bool {
-        self.new.iter().any(|it| admission(it) == Admission::Admitted)
+        self.new.iter().any(|it| admission(it) == RolloutState::Admitted)
     }
 
     fn is_blocked(&self) -> bool {
-        self.new.iter().any(|it| matches!(admission(it), Admission::Blocked(_)))
+        self.new.iter().any(|it| matches!(admission(it), RolloutState::Blocked(_)))
     }
 
     fn any_event(&mut self) -> Event {
@@ -244,7 +244,7 @@ fn a_good_change_becomes_ready(tier: Tier) {
             _ => 35,
         };
         let has_result = rollout.within(limit, |it| it.is_ready() || it.is_blocked()).await;
-        assert!(has_result && !rollout.is_blocked(), "{:?}", rollout.world.database.survey("outbox").workers);
+        assert!(has_result && !rollout.is_blocked(), "{:?}", rollout.world.database.ownership("outbox").workers);
         stop(&mut rollout.old).await;
         rollout.expect_all_messages().await;
     });

@@ -32,7 +32,7 @@ use crate::{
 };
 
 const SEEDS: u64 = 60;
-/// The round trips from a stop until the next owner has the lanes, next to its pause between two surveys.
+/// The round trips from a stop until the next owner has the lanes, next to its pause between two reads of the lanes.
 const ROUND_TRIPS: u32 = 15;
 /// An owner that still reads older rows spends every other poll on them, and a poll has up to this many statements.
 const ROUND_TRIPS_OF_A_POLL: u32 = 5;

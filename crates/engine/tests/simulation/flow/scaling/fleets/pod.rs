@@ -124,8 +124,8 @@ impl Pod {
     }
 }
 
-fn forwarding() -> forward::RelayConfig {
-    forward::RelayConfig {
+fn forwarding() -> forward::ForwardConfig {
+    forward::ForwardConfig {
         poll_interval: SECOND / 10,
         may_rest: true,
         batch_size: 100,

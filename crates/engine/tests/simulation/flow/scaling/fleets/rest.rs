@@ -72,7 +72,7 @@ async fn resting_workers_take_over_when_the_lease_of_a_killed_one_ends() {
         let killed = fleet.pods.remove(0);
         let name = killed.worker.state().lease.fence.unwrap().worker;
         killed.kill();
-        let workers = fleet.around.database.survey("outbox").workers;
+        let workers = fleet.around.database.ownership("outbox").workers;
         let left = Duration::from_millis(workers.iter().find(|it| it.worker == name).unwrap().lease_left_ms);
         assert!(left <= OutboxSettings::default().lease);
         fleet.until(left + SECOND, Fleet::has_all_lanes).await;

@@ -77,7 +77,7 @@ struct Run {
 
 impl Run {
     fn note_moves(&mut self) {
-        for row in self.around.database.survey("outbox").lanes {
+        for row in self.around.database.ownership("outbox").lanes {
             if self.moves.iter().rfind(|it| it.lane == row.lane).is_none_or(|last| last.owner != row.worker) {
                 self.moves.push(Move { at: Instant::now(), lane: row.lane, owner: row.worker });
             }
@@ -159,7 +159,7 @@ impl Run {
                 self.scale_to(count);
                 let mut lanes = LaneSet::EMPTY;
                 while at.elapsed() < OutboxSettings::default().lease {
-                    let all = self.around.database.survey("outbox").lanes.into_iter();
+                    let all = self.around.database.ownership("outbox").lanes.into_iter();
                     lanes = lanes.union(all.filter(|lane| lane.worker == name).map(|lane| lane.lane).collect());
                     self.send_for(TICK).await;
                 }

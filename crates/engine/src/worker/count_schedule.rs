@@ -12,13 +12,13 @@ pub const COUNT_BOUND: u64 = 100_000;
 const PAUSE_MAX: Duration = Duration::from_secs(20);
 
 /// Keeps `pendingGaugeInterval`, unless counting is so expensive that the [`budget`] asks for up to four times as long.
-pub(super) struct CountPace {
+pub(super) struct CountSchedule {
     interval: Duration,
     last_took: Duration,
     pub next: Instant,
 }
 
-impl CountPace {
+impl CountSchedule {
     pub fn new(interval: Duration) -> Self {
         Self { interval, last_took: Duration::ZERO, next: Instant::now() }
     }
@@ -41,12 +41,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_counts_that_stay_expensive_are_postponed() {
-        let mut pace = CountPace::new(Duration::from_secs(5));
+        let mut schedule = CountSchedule::new(Duration::from_secs(5));
         for (ms, rows, pause) in [(9_000, 10, 5), (40, 10, 5), (40, 100_000, 12), (900, 10, 5), (900, 10, 20)] {
             let began = Instant::now();
             tokio::time::advance(Duration::from_millis(ms)).await;
-            pace.counted(began, Some(rows));
-            assert_eq!((pace.next - began).as_secs(), pause, "{rows} rows in {ms} ms");
+            schedule.counted(began, Some(rows));
+            assert_eq!((schedule.next - began).as_secs(), pause, "{rows} rows in {ms} ms");
         }
     }
 }

@@ -15,7 +15,7 @@ use super::holds;
 
 /// Four questions, each followed by its answer. An empty question costs no statement.
 #[derive(Default)]
-pub struct Survey {
+pub struct Questions {
     /// The highest known `sequence`, if the open transactions are wanted.
     pub writers_after: Option<i64>,
     pub writers: Option<Writers>,
@@ -28,7 +28,7 @@ pub struct Survey {
     pub newest_from: Option<i64>,
 }
 
-impl Survey {
+impl Questions {
     pub async fn answer(&mut self, store: &dyn Store, fence: &Fence) -> Result<(), Fault> {
         if let Some(after) = self.writers_after {
             self.writers = store.writers(after).await?;

@@ -14,7 +14,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     ids::Ids,
-    inbox::forward::{InboxAssignment, Outages, Relay, RelayConfig, RelayParts},
+    inbox::forward::{ForwardConfig, ForwardParts, Forwarder, InboxAssignment, Outages},
 };
 use tokio::{
     sync::{Notify, watch},
@@ -32,7 +32,7 @@ pub struct World {
     stored: Arc<Notify>,
     forwarded: Arc<Notify>,
     lanes_in_use: watch::Receiver<LaneSet>,
-    health: watch::Receiver<queuebox_engine::inbox::forward::RelayHealth>,
+    health: watch::Receiver<queuebox_engine::inbox::forward::ForwardHealth>,
     stop: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -51,7 +51,7 @@ pub fn start_on(poll_interval: Duration, inbox: Arc<FakeInbox>, outages: Outages
     let (holding, held) = watch::channel(holding(LaneSet::first(64)));
     let (stored, forwarded, stop) = (Arc::new(Notify::new()), Arc::new(Notify::new()), CancellationToken::new());
     let template = |text| Template::parse(text, Vocabulary::SourceTopic).unwrap();
-    let config = RelayConfig {
+    let config = ForwardConfig {
         may_rest: false,
         poll_interval,
         batch_size: 10,
@@ -61,7 +61,7 @@ pub fn start_on(poll_interval: Duration, inbox: Arc<FakeInbox>, outages: Outages
             ("fixed".to_owned(), template("topic")),
         ]),
     };
-    let parts = RelayParts {
+    let parts = ForwardParts {
         inbox: inbox.clone(),
         holding: held,
         stored: stored.clone(),
@@ -72,9 +72,19 @@ pub fn start_on(poll_interval: Duration, inbox: Arc<FakeInbox>, outages: Outages
         outages,
         stop: stop.clone(),
     };
-    let relay = Relay::new(config, parts);
-    let (lanes_in_use, health) = (relay.lanes_in_use(), relay.health());
-    World { inbox, counted, holding, stored, forwarded, lanes_in_use, health, stop, task: tokio::spawn(relay.run()) }
+    let forwarder = Forwarder::new(config, parts);
+    let (lanes_in_use, health) = (forwarder.lanes_in_use(), forwarder.health());
+    World {
+        inbox,
+        counted,
+        holding,
+        stored,
+        forwarded,
+        lanes_in_use,
+        health,
+        stop,
+        task: tokio::spawn(forwarder.run()),
+    }
 }
 
 impl World {

@@ -35,7 +35,7 @@ enum Activity {
     Resting,
 }
 
-pub struct Pace {
+pub struct PollSchedule {
     interval: Duration,
     pub look_at: Instant,
     pauses: Backoff,
@@ -56,7 +56,7 @@ pub struct Pace {
     misses_notifications: bool,
 }
 
-impl Pace {
+impl PollSchedule {
     pub fn new(interval: Duration, now: Instant) -> Self {
         let interval = interval.max(Duration::from_millis(1));
         let pauses = Backoff::new(PAUSE_FIRST, interval.max(PAUSE_FIRST));
@@ -196,80 +196,80 @@ mod tests {
 
     const INTERVAL: Duration = Duration::from_millis(100);
 
-    /// A scan at the time that the pace asks for. Returns the pause after it.
-    fn scan(pace: &mut Pace, is_idle: bool, may_rest: bool, scan_at: Option<Instant>) -> Duration {
-        let now = pace.look_at;
-        pace.scanning(now);
-        pace.scanned_up_to(0, true, now);
-        pace.found_nothing(is_idle, may_rest, scan_at, now);
-        pace.idle_written = pace.idle_wanted.take().or(pace.idle_written);
-        pace.look_at - now
+    /// A scan at the time that the schedule asks for. Returns the pause after it.
+    fn scan(schedule: &mut PollSchedule, is_idle: bool, may_rest: bool, scan_at: Option<Instant>) -> Duration {
+        let now = schedule.look_at;
+        schedule.scanning(now);
+        schedule.scanned_up_to(0, true, now);
+        schedule.found_nothing(is_idle, may_rest, scan_at, now);
+        schedule.idle_written = schedule.idle_wanted.take().or(schedule.idle_written);
+        schedule.look_at - now
     }
 
     /// The longest pause within twenty seconds without rows.
-    fn longest_pause(pace: &mut Pace, may_rest: bool) -> Duration {
-        let (end, mut longest) = (pace.look_at + 2 * QUIET, Duration::ZERO);
-        while pace.look_at < end {
-            longest = longest.max(scan(pace, true, may_rest, None));
+    fn longest_pause(schedule: &mut PollSchedule, may_rest: bool) -> Duration {
+        let (end, mut longest) = (schedule.look_at + 2 * QUIET, Duration::ZERO);
+        while schedule.look_at < end {
+            longest = longest.max(scan(schedule, true, may_rest, None));
         }
         longest
     }
 
     #[test]
     fn only_a_notified_worker_rests() {
-        let mut pace = Pace::new(INTERVAL, Instant::now());
-        assert_eq!(longest_pause(&mut pace, false), INTERVAL);
-        assert_eq!(longest_pause(&mut pace, true), REST);
-        assert_eq!(scan(&mut pace, true, false, None), INTERVAL, "LISTEN has failed");
+        let mut schedule = PollSchedule::new(INTERVAL, Instant::now());
+        assert_eq!(longest_pause(&mut schedule, false), INTERVAL);
+        assert_eq!(longest_pause(&mut schedule, true), REST);
+        assert_eq!(scan(&mut schedule, true, false, None), INTERVAL, "LISTEN has failed");
     }
 
     #[test]
     fn a_row_without_a_notification_ends_resting_until_one_comes() {
-        let mut pace = Pace::new(INTERVAL, Instant::now());
-        assert_eq!(longest_pause(&mut pace, true), REST);
-        scan(&mut pace, false, true, None);
-        assert_eq!(longest_pause(&mut pace, true), INTERVAL);
-        pace.notified(pace.look_at);
-        assert_eq!(scan(&mut pace, false, true, None), PAUSE_FIRST);
-        assert_eq!(longest_pause(&mut pace, true), REST);
+        let mut schedule = PollSchedule::new(INTERVAL, Instant::now());
+        assert_eq!(longest_pause(&mut schedule, true), REST);
+        scan(&mut schedule, false, true, None);
+        assert_eq!(longest_pause(&mut schedule, true), INTERVAL);
+        schedule.notified(schedule.look_at);
+        assert_eq!(scan(&mut schedule, false, true, None), PAUSE_FIRST);
+        assert_eq!(longest_pause(&mut schedule, true), REST);
     }
 
     #[test]
     fn a_resting_worker_is_on_time_for_a_scheduled_row() {
-        let mut pace = Pace::new(INTERVAL, Instant::now());
-        longest_pause(&mut pace, true);
-        let due = pace.look_at + Duration::from_millis(5_050);
-        while pace.look_at < due {
-            scan(&mut pace, true, true, Some(due));
+        let mut schedule = PollSchedule::new(INTERVAL, Instant::now());
+        longest_pause(&mut schedule, true);
+        let due = schedule.look_at + Duration::from_millis(5_050);
+        while schedule.look_at < due {
+            scan(&mut schedule, true, true, Some(due));
         }
-        assert_eq!(pace.look_at, due);
-        scan(&mut pace, false, true, None);
-        assert_eq!(longest_pause(&mut pace, true), REST);
+        assert_eq!(schedule.look_at, due);
+        scan(&mut schedule, false, true, None);
+        assert_eq!(longest_pause(&mut schedule, true), REST);
     }
 
     #[test]
     fn a_stream_and_further_workers_stretch_the_gap() {
-        let mut pace = Pace::new(INTERVAL, Instant::now());
-        let now = pace.look_at;
-        let gap = |pace: &Pace| pace.budget_at(now).map(|at| (at - now).as_millis());
-        pace.spend(now);
-        pace.scanned_up_to(1_000_000, true, now);
-        assert_eq!((gap(&pace), pace.idle_wanted), (Some(4), Some(true)));
-        pace.scanned_up_to(1_001_000, true, now);
-        pace.notified(now);
-        assert_eq!((gap(&pace), pace.idle_wanted), (Some(12), Some(false)));
-        pace.set_lanes(16, 64);
-        assert_eq!(gap(&pace), Some(30));
-        pace.scanned_up_to(1_001_000, true, now + 2 * INTERVAL);
-        assert_eq!(pace.idle_wanted, Some(true));
+        let mut schedule = PollSchedule::new(INTERVAL, Instant::now());
+        let now = schedule.look_at;
+        let gap = |schedule: &PollSchedule| schedule.budget_at(now).map(|at| (at - now).as_millis());
+        schedule.spend(now);
+        schedule.scanned_up_to(1_000_000, true, now);
+        assert_eq!((gap(&schedule), schedule.idle_wanted), (Some(4), Some(true)));
+        schedule.scanned_up_to(1_001_000, true, now);
+        schedule.notified(now);
+        assert_eq!((gap(&schedule), schedule.idle_wanted), (Some(12), Some(false)));
+        schedule.set_lanes(16, 64);
+        assert_eq!(gap(&schedule), Some(30));
+        schedule.scanned_up_to(1_001_000, true, now + 2 * INTERVAL);
+        assert_eq!(schedule.idle_wanted, Some(true));
     }
 
     #[test]
     fn a_lone_message_does_not_wait_for_the_budget() {
-        let mut pace = Pace::new(INTERVAL, Instant::now());
-        let now = pace.look_at;
-        pace.spend(now);
-        pace.notified(now);
-        assert_eq!(pace.budget_at(now), None);
+        let mut schedule = PollSchedule::new(INTERVAL, Instant::now());
+        let now = schedule.look_at;
+        schedule.spend(now);
+        schedule.notified(now);
+        assert_eq!(schedule.budget_at(now), None);
     }
 }
