@@ -59,6 +59,8 @@ jobs:
     env: {QUEUEBOX_TEST_DOTNET_DRIVERS: nuget}
     steps:
       - uses: actions/checkout@v6
+        # The part `upgrade` builds the last release.
+        with: {fetch-depth: 0}
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", cache-dependency-path: "clients/go/**/go.sum"}
       - uses: mamba-org/setup-micromamba@v2

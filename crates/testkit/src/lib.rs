@@ -54,7 +54,7 @@ pub use mysql::{
     MySql, mariadb, mysql, private_galera, private_mariadb, private_mysql, private_mysql_version, try_mysql,
 };
 pub use nats::{Nats, nats, nats_cluster, private_nats, private_nats_with, try_nats, try_private_nats_with};
-pub use packages::{cache_dir, installed, kubernetes_programs, on_path, target_dir, workspace_root};
+pub use packages::{cache_dir, installed, kubernetes_programs, last_release, on_path, target_dir, workspace_root};
 pub use pgbouncer::{PgBouncer, PoolMode, pgbouncer, pgbouncer_with};
 pub use ports::free_port;
 pub use postgres::{

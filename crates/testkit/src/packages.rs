@@ -53,6 +53,14 @@ pub fn installed(package: &str, find: impl Fn() -> Option<PathBuf>) -> Result<Pa
 }
 
 /// The directory of PostgreSQL's programs: Debian's newest, else those from conda-forge, else those on the search path.
+/// The program of the last release.
+///
+/// Panics when it cannot be built.
+pub fn last_release() -> PathBuf {
+    let find = || Some(cache_dir().join("last-release/queuebox")).filter(|path| path.exists());
+    installed("last-release", find).unwrap_or_else(|error| panic!("{error:#}"))
+}
+
 fn find_postgres() -> Option<PathBuf> {
     let folders = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let versions = folders.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())));

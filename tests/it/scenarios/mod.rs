@@ -110,6 +110,8 @@ mod key_order;
 mod keycloak;
 #[cfg(feature = "all")]
 mod kit;
+#[cfg(feature = "all")]
+mod last_release;
 #[cfg(all(feature = "all", target_os = "linux"))]
 mod little_memory;
 #[cfg(feature = "all")]

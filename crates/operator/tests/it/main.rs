@@ -10,6 +10,7 @@ mod crd_fields;
 mod events;
 mod fleet;
 mod last_good;
+mod last_release;
 mod leading;
 mod making;
 mod many;
