@@ -44,6 +44,7 @@ use sqlx::{Row as _, mysql::MySqlRow};
 pub use config::{MysqlConfig, Target, Tls, TlsMode, UrlError};
 pub use error::{Error, classify};
 pub use lanes::LANE_HASH;
+pub use numbers::PAYLOAD_AS_TEXT;
 pub use schema::{CATALOG, creation_statements};
 
 use crate::{

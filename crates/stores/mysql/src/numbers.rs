@@ -9,7 +9,7 @@ use queuebox_sql::findings;
 use crate::{MysqlStore, schema::ActualSchema};
 
 /// It copies the table, so no migration runs it on one that has rows.
-pub(crate) const PAYLOAD_AS_TEXT: &str =
+pub const PAYLOAD_AS_TEXT: &str =
     "ALTER TABLE {outbox} MODIFY {o.payload} LONGTEXT NOT NULL, ADD CHECK (JSON_VALID({o.payload}))";
 
 /// Whether MySQL may change a number of this JSON. Its parser can even miss the last digit of one that a double holds.

@@ -14,7 +14,7 @@ use super::{
     CATALOG,
     actual::{ActualSchema, Column},
 };
-use crate::{MysqlStore, error::Error};
+use crate::{MysqlStore, error::Error, numbers::PAYLOAD_AS_TEXT};
 
 impl Inspection for ActualSchema {
     type Column = Column;
@@ -55,6 +55,9 @@ impl MysqlStore {
             |change: &&Change| matches!(change, Change::CreateTable(table) if table.holds_messages());
         let mut statements = Vec::new();
         statements.extend(changes.iter().filter(is_new_message_table).filter_map(|change| statement(actual, *change)));
+        if is_created(&OUTBOX) && !self.tables.get().layout.is_mariadb {
+            statements.push(PAYLOAD_AS_TEXT.to_owned());
+        }
         for table in [&INBOX, &OUTBOX].into_iter().filter(|table| is_created(table)) {
             statements.extend(self.later_indexes(table));
         }

@@ -1,7 +1,7 @@
 //! The migrations make the tables that `queuebox_sql::tables` lists.
 
 use queuebox_conformance::store::listed::assert_migrations_equal_the_list;
-use queuebox_mysql::CATALOG;
+use queuebox_mysql::{CATALOG, PAYLOAD_AS_TEXT};
 use queuebox_sql::{
     Dialect, Names, Quote,
     tables::{self, for_server},
@@ -33,6 +33,7 @@ async fn assert_equal<const MARIADB: bool>() {
     let listed = |version| {
         let tables = tables::ALL.into_iter().filter(|table| table.since <= version);
         let templates = tables.map(|table| table.creation(Dialect::Mysql, version, |name| Some(name.to_owned())));
+        let templates = templates.chain((!MARIADB).then(|| PAYLOAD_AS_TEXT.to_owned()));
         templates.map(|template| Names::new(Quote::Backtick).render(&for_server(&template, MARIADB), &[])).collect()
     };
     let versions = CATALOG.base()..=CATALOG.newest();
