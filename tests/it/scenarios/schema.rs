@@ -119,7 +119,7 @@ async fn every_column_has_another_name(kind: Kind) {
     world.migrate().await;
     if kind == Kind::Mysql {
         // MySQL renames no column that a check or a generated column uses.
-        let drops = "ALTER TABLE outbox DROP CHECK ck_outbox_id, DROP CHECK ck_outbox_state; \
+        let drops = "ALTER TABLE outbox DROP CHECK ck_outbox_id, DROP CHECK ck_outbox_state, DROP CHECK outbox_chk_1; \
                      ALTER TABLE outbox DROP COLUMN later_at, DROP COLUMN dead_created_at; \
                      ALTER TABLE inbox DROP CHECK ck_inbox_state, DROP CHECK ck_inbox_consumption";
         world.db.execute(drops).await;

@@ -160,11 +160,14 @@ impl<const MARIADB: bool> StoreHarness for MysqlHarness<MARIADB> {
     }
 
     fn loosen(&self) -> &'static [&'static str] {
-        &[
+        const STATEMENTS: &[&str] = &[
+            "ALTER TABLE outbox DROP CHECK outbox_chk_1",
             "ALTER TABLE outbox MODIFY topic VARBINARY(255), MODIFY `key` VARBINARY(255), MODIFY payload LONGBLOB,
                  MODIFY headers JSON, MODIFY attempt INT DEFAULT 0",
             "ALTER TABLE inbox MODIFY topic VARBINARY(255), MODIFY headers JSON, MODIFY crashes INT DEFAULT 0",
-        ]
+        ];
+        // On MariaDB, the check of the payload goes with its type.
+        if MARIADB { &STATEMENTS[1..] } else { STATEMENTS }
     }
 
     fn loosens_payload_to_binary(&self) -> bool {

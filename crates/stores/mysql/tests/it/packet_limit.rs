@@ -9,6 +9,8 @@ use crate::harness::world;
 #[tokio::test]
 async fn a_payload_above_the_limit_is_unreadable_on_private_mysql() {
     let mut w = world(private_mysql().await).await;
+    // The server converts this type for a response, and the limit applies to the result.
+    w.h.execute("ALTER TABLE outbox DROP CHECK outbox_chk_1, MODIFY payload JSON NOT NULL").await;
     let id = w.insert(Insert::default().payload_of(100_000)).await;
     let worker = w.owner().await;
     for (limit, is_enough) in [(65_536, false), (131_072, true)] {
