@@ -113,9 +113,9 @@ impl Subject {
             }
             Self::Deliveries(connector) => judge(connector, Evidence::delivers, |it| it.deliveries == Deliveries::Fail),
             Self::Topic(_, topic) => {
-                // A full list may lack the topic.
+                // A full list may lack the topic. That none has delivered it lately does not show that they would end it.
                 let is_full = situation.running().any(|it| it.delivered_topics().count() >= TOPICS_MAX);
-                Some(is_full || situation.delivered_by_others().any(|it| it == topic))
+                (is_full || situation.delivered_by_others().any(|it| it == topic)).then_some(true)
             }
         }
     }

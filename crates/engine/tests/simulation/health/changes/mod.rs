@@ -180,28 +180,35 @@ async fn stop(pods: &mut Vec<Worker>) {
     futures::future::join_all(pods.drain(..).map(|pod| pod.stop(5 * SECOND))).await;
 }
 
-fn a_mistake_never_becomes_ready_and_costs_no_message(tier: Tier) {
+async fn block_a_mistake(world: &mut World) {
     use Change::*;
-    in_worlds(tier, async |world| {
-        let of_deliveries = [WrongPort, WrongPath, RefusedForGood, TinyMaxAge];
-        let of_routes =
-            [MistypedTopic, FalseCondition, FalseSecondCondition, FailingCondition, MissingTenant, OtherTenant];
-        let change = world.any(&[&of_deliveries[..], &of_routes].concat());
-        let mut rollout = Rollout::begin(world, change, true).await;
-        let (moment, event) = (rollout.world.any(&[1, 2, 4, 7, 12, 20, 33]), rollout.any_event());
-        rollout.pass(moment).await;
-        match event {
-            Event::ReceiverOutage if change == TinyMaxAge => _ = rollout.within(60, Rollout::is_blocked).await,
-            Event::Pause | Event::ReceiverOutage if of_deliveries.contains(&change) => rollout.pass(2).await,
-            _ => {}
-        }
-        rollout.suffer(event, &[2, 10, 30]).await;
-        assert!(rollout.within(120, Rollout::is_blocked).await, "there is no verdict");
-        let event = rollout.any_event();
-        rollout.suffer(event, &[5, 30, 140]).await;
-        rollout.expect_all_messages().await;
-        assert!(rollout.is_blocked());
-    });
+    let of_deliveries = [WrongPort, WrongPath, RefusedForGood, TinyMaxAge];
+    let of_routes = [MistypedTopic, FalseCondition, FalseSecondCondition, FailingCondition, MissingTenant, OtherTenant];
+    let change = world.any(&[&of_deliveries[..], &of_routes].concat());
+    let mut rollout = Rollout::begin(world, change, true).await;
+    let (moment, event) = (rollout.world.any(&[1, 2, 4, 7, 12, 20, 33]), rollout.any_event());
+    rollout.pass(moment).await;
+    match event {
+        Event::ReceiverOutage if change == TinyMaxAge => _ = rollout.within(60, Rollout::is_blocked).await,
+        Event::Pause | Event::ReceiverOutage if of_deliveries.contains(&change) => rollout.pass(2).await,
+        _ => {}
+    }
+    rollout.suffer(event, &[2, 10, 30]).await;
+    assert!(rollout.within(120, Rollout::is_blocked).await, "there is no verdict");
+    let event = rollout.any_event();
+    rollout.suffer(event, &[5, 30, 140]).await;
+    rollout.expect_all_messages().await;
+    assert!(rollout.is_blocked());
+}
+
+fn a_mistake_never_becomes_ready_and_costs_no_message(tier: Tier) {
+    in_worlds(tier, block_a_mistake);
+}
+
+/// In this world, a condition is wrong, and the running pods are evicted. Their successors have delivered nothing yet.
+#[test]
+fn restarted_workers_do_not_excuse_a_topic_that_they_have_not_seen() {
+    assert!(super::in_world(3, &block_a_mistake));
 }
 
 fn a_failure_outlives_its_pod_although_no_further_message_comes(tier: Tier) {
