@@ -13,7 +13,8 @@ const OTHER_NAMES: &str = "--dupe-window --features --help --job --no-default-fe
     failedAttemptsDropped github.yaml limits.memory loginTimeout maxReceiveCount maxReplicaCount neededWorkers neverSent \
     outbox.publish packageSourceMapping payloadBase64 relay.yaml retryInterval scaleTargetRef schemaFilter stoppedAt \
     subjectAltName --version --delete-emptydir-data emptyDir setAside unreadableNamespaces outbox.event.order headerBytes \
-    claimTimeoutMs database.url inbox.maxBodyBytes outbox.capture.connection outbox.retryBaseDelayMs outbox.retryMaxDelayMs";
+    claimTimeoutMs database.url inbox.maxBodyBytes outbox.capture.connection outbox.retryBaseDelayMs outbox.retryMaxDelayMs \
+    saslMechanism";
 /// These pages describe other formats than manifests.
 const OTHER_PAGES: [&str; 4] = ["admin-api.md", "configuration-file.md", "connection-strings.md", "status.md"];
 
