@@ -233,10 +233,13 @@ pub async fn the_identity_of_a_message_is_required<H: StoreHarness>() {
     assert!(fault.detail.contains("UNIQUE"), "{}", fault.detail);
 }
 
-/// conformance 129: a rename together with `migrate` is refused and names each renamed key.
+/// conformance 129: `migrate` leaves renamed tables alone. A baseline is refused, with each renamed key.
 pub async fn renames_exclude_migrations<H: StoreHarness>() {
     let w = World::<H>::start().await;
-    let fault = w.store.migrate(MigrateOptions::default()).await.unwrap_err();
+    let mut options = MigrateOptions::default();
+    assert!(w.store.migrate(options).await.unwrap().applied.is_empty());
+    options.baseline = Some(14);
+    let fault = w.store.migrate(options).await.unwrap_err();
     assert_eq!(fault.class, Class::Misconfigured);
     for (table, plain) in [("outbox", "outboxTableName"), ("inbox", "inboxTableName")] {
         if w.h.table(table).trim_matches(['"', '`', '[', ']']) != table {
