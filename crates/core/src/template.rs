@@ -392,7 +392,7 @@ impl Address {
 fn member_text(payload: &[u8], path: &[String]) -> Option<String> {
     let mut value: &RawValue = serde_json::from_slice(payload).ok()?;
     for name in path {
-        value = crate::raw_json::member(value, name)?;
+        value = crate::json::raw::member(value, name)?;
     }
     let text = value.get();
     match text.as_bytes().first()? {

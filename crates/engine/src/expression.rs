@@ -41,7 +41,7 @@ use tokio::sync::Semaphore;
 use self::conditions::Comparison;
 pub use self::conditions::first_true;
 use crate::{
-    json::{self, Scalar, Sink, Text},
+    json::{self, Scalar, Sink},
     memory::MemoryLimit,
 };
 
@@ -537,27 +537,23 @@ impl Builder {
     }
 }
 
-impl<'a> Sink<'a> for Builder {
-    fn name(&mut self, text: Text<'a>) {
-        let text = text.decoded();
+impl Sink for Builder {
+    fn name(&mut self, text: &str) {
         if self.take(memory::MEMBER + text.len() as u64)
             && let Some(Open::Object(_, name)) = self.open.last_mut()
         {
-            *name = text.into_owned();
+            text.clone_into(name);
         }
     }
 
-    fn scalar(&mut self, value: Scalar<'a>) {
+    fn scalar(&mut self, value: Scalar<'_>) {
         if !self.take(memory::VALUE) {
             return;
         }
         let value = match value {
             Scalar::Null => JValue::Null,
             Scalar::Bool(bool) => JValue::Bool(bool),
-            Scalar::Text(text) => match text.decoded() {
-                text if self.take(memory::STRING + text.len() as u64) => JValue::string(&*text),
-                _ => return,
-            },
+            Scalar::Text(text) if self.take(memory::STRING + text.len() as u64) => JValue::string(text),
             Scalar::Number(digits) if json::survives_double(digits) => {
                 let number = digits.parse().unwrap_or(f64::NAN);
                 self.numbers.note(digits, number);
@@ -567,7 +563,7 @@ impl<'a> Sink<'a> for Builder {
                 self.numbers.has_long = true;
                 long_numbers::carry(digits)
             }
-            Scalar::Number(_) => return,
+            Scalar::Text(_) | Scalar::Number(_) => return,
         };
         self.add(value);
     }
@@ -578,7 +574,7 @@ impl<'a> Sink<'a> for Builder {
         }
     }
 
-    fn close(&mut self, _: bool) {
+    fn close(&mut self) {
         match self.open.pop() {
             Some(Open::Array(items)) => self.add(JValue::array(items)),
             Some(Open::Object(members, _)) => self.add(JValue::object(members.into_iter().collect())),

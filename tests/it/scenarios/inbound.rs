@@ -42,7 +42,7 @@ async fn webhook_invalid_json_is_400(kind: Kind) {
     let world = World::on(kind).await.source("payments", json!({}));
     let worker = world.start().await;
     for (body, cause) in [
-        ("no json", "unexpected text at line 1, column 1"),
+        ("no json", "unexpected text at line 1, column 2"),
         (r#"{"id":1"#, "the text ends before its value is complete"),
         (r#"{"id":1} x"#, "unexpected text at line 1, column 10"),
         ("{'id':1}", "unexpected text at line 1, column 2"),

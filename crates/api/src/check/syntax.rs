@@ -22,10 +22,9 @@ fn rounded_number(expression: &str) -> Option<String> {
         code.push(if quote.is_some() { ' ' } else { character });
     }
     let mut words = code.split(|character: char| !character.is_alphanumeric() && !matches!(character, '.' | '_'));
-    let significant = |number: &str| number.replace('.', "").trim_matches('0').to_owned();
     let is_changed = |word: &&str| {
-        word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.'))
-            && word.parse::<f64>().is_ok_and(|double| significant(&double.to_string()) != significant(word))
+        let is_number = word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.')) && word.parse::<f64>().is_ok();
+        is_number && !queuebox_core::json::survives_double(word)
     };
     words.find(is_changed).map(str::to_owned)
 }

@@ -2,11 +2,9 @@
 
 use std::fmt;
 
-use queuebox_core::raw_json;
+use queuebox_core::json::{Limits, Scalar, Sink, Unusable, raw, scan};
 use serde_json::{Value, json, value::RawValue};
 use serde_json_path::JsonPath;
-
-use super::scan::{Limits, Scalar, Sink, Text, Unusable, scan};
 
 /// A path that names at most one value, such as `$.data.id` or `$['a'][0]`.
 #[derive(Clone, PartialEq, Eq)]
@@ -59,8 +57,8 @@ impl Path {
         let mut value: &RawValue = serde_json::from_slice(body).ok()?;
         for step in &self.steps {
             value = match step {
-                Step::Name(name) => raw_json::member(value, name)?,
-                Step::Index(position) => raw_json::element(value, *position)?,
+                Step::Name(name) => raw::member(value, name)?,
+                Step::Index(position) => raw::element(value, *position)?,
             };
         }
         Some(value.get().as_bytes()).filter(|json| json.starts_with(b"["))
@@ -166,6 +164,7 @@ pub fn values_at(body: &[u8], limits: Limits, paths: &[Path]) -> Result<Vec<Opti
         deepest: paths.iter().map(|path| path.steps.len()).max().unwrap_or(0),
         paths,
         matched: vec![0; paths.len()],
+        is_named: vec![false; paths.len()],
         found: vec![None; paths.len()],
         places: Vec::new(),
     };
@@ -174,27 +173,29 @@ pub fn values_at(body: &[u8], limits: Limits, paths: &[Path]) -> Result<Vec<Opti
 }
 
 /// Where the scan stands in an open container.
-enum Place<'a> {
-    /// In an object, at the value of this name.
-    Name(Option<Text<'a>>),
+enum Place {
+    /// In an object.
+    Member,
     /// In an array, before the value of this position.
     Index(u64),
 }
 
-struct Finder<'a, 'p> {
+struct Finder<'p> {
     paths: &'p [Path],
     /// Length of the longest path: deeper values are not needed.
     deepest: usize,
     /// Per path: how many of its steps the open containers have taken.
     matched: Vec<usize>,
+    /// Per path: whether the last name is its step at that depth.
+    is_named: Vec<bool>,
     found: Vec<Option<String>>,
-    places: Vec<Place<'a>>,
+    places: Vec<Place>,
 }
 
-impl<'a> Finder<'a, '_> {
+impl Finder<'_> {
     /// Calls `reach` for each path of which the value that begins here is the next step, with the number of steps taken
     /// once it is entered; then moves on to the next position.
-    fn at_value(&mut self, value: Option<Scalar<'a>>) {
+    fn at_value(&mut self, value: Option<Scalar<'_>>) {
         let depth = self.places.len();
         if depth <= self.deepest {
             for (index, path) in self.paths.iter().enumerate() {
@@ -217,7 +218,7 @@ impl<'a> Finder<'a, '_> {
         let Some(last) = depth.checked_sub(1) else { return true };
         self.matched[index] == last
             && match (self.paths[index].steps.get(last), &self.places[last]) {
-                (Some(Step::Name(wanted)), Place::Name(Some(name))) => name.is(wanted),
+                (Some(Step::Name(_)), Place::Member) => self.is_named[index],
                 (Some(Step::Index(wanted)), Place::Index(position)) => wanted == position,
                 _ => false,
             }
@@ -229,29 +230,30 @@ fn text_of(value: Scalar<'_>) -> Option<String> {
         Scalar::Null => None,
         Scalar::Bool(bool) => Some(bool.to_string()),
         Scalar::Number(digits) => Some(digits.to_owned()),
-        Scalar::Text(text) => {
-            Some(text.decoded()).filter(|text| !text.trim().is_empty()).map(std::borrow::Cow::into_owned)
-        }
+        Scalar::Text(text) => (!text.trim().is_empty()).then(|| text.to_owned()),
     }
 }
 
-impl<'a> Sink<'a> for Finder<'a, '_> {
-    fn name(&mut self, name: Text<'a>) {
-        if let Some(place) = self.places.last_mut() {
-            *place = Place::Name(Some(name));
+impl Sink for Finder<'_> {
+    fn name(&mut self, name: &str) {
+        let depth = self.places.len();
+        if depth <= self.deepest {
+            for (is_named, path) in self.is_named.iter_mut().zip(self.paths) {
+                *is_named = matches!(path.steps.get(depth - 1), Some(Step::Name(wanted)) if wanted == name);
+            }
         }
     }
 
-    fn scalar(&mut self, value: Scalar<'a>) {
+    fn scalar(&mut self, value: Scalar<'_>) {
         self.at_value(Some(value));
     }
 
     fn open(&mut self, is_object: bool) {
         self.at_value(None);
-        self.places.push(if is_object { Place::Name(None) } else { Place::Index(0) });
+        self.places.push(if is_object { Place::Member } else { Place::Index(0) });
     }
 
-    fn close(&mut self, _: bool) {
+    fn close(&mut self) {
         self.places.pop();
         let depth = self.places.len();
         if depth > 0 && depth <= self.deepest {

@@ -14,28 +14,11 @@ pub const PAYLOAD_AS_TEXT: &str =
 
 /// Whether MySQL may change a number of this JSON. Its parser can even miss the last digit of one that a double holds.
 pub(crate) fn may_change(json: &str) -> bool {
-    let mut rest = json;
-    while let Some(start) = rest.find(|it: char| matches!(it, '"' | '-' | '0'..='9')) {
-        rest = &rest[start..];
-        if let Some(string) = rest.strip_prefix('"') {
-            let mut is_escaped = false;
-            let ends = |it| {
-                let is_end = it == '"' && !is_escaped;
-                is_escaped = it == '\\' && !is_escaped;
-                is_end
-            };
-            rest = string.split_once(ends).map_or("", |(_, after)| after);
-            continue;
-        }
-        let end = rest.find(|it: char| !matches!(it, '+' | '-' | '.' | 'e' | 'E' | '0'..='9')).unwrap_or(rest.len());
-        let number = &rest[..end];
+    queuebox_core::json::has_number(json.as_bytes(), |number| {
         let is_short = number.len() <= 15 && !number.contains(['e', 'E']);
-        if !is_short && number.parse::<i64>().is_err() && number.parse::<u64>().is_err() {
-            return true;
-        }
-        rest = &rest[end..];
-    }
-    false
+        !is_short && number.parse::<i64>().is_err() && number.parse::<u64>().is_err()
+    })
+    .unwrap_or(true)
 }
 
 impl MysqlStore {

@@ -96,9 +96,7 @@ impl Answer {
                 "the body exceeds {limit} bytes; raise inbox.maxBodySize, or the memory limit if that has lowered it"
             )
             .into(),
-            Self::BatchTooLarge(_) => {
-                "the batch is too large to be stored at once; let the sender send smaller ones".into()
-            }
+            Self::BatchTooLarge(_) => "the request would be too large in the database; the response says why".into(),
             Self::Encoded => "the body is compressed, but not with gzip; change that at the sender".into(),
             Self::InvalidGzip => "the body is not gzip, although its Content-Encoding says so".into(),
             Self::TransformFailed(_) => "the transform of the Source failed; the response says why".into(),

@@ -6,7 +6,7 @@
 
 use queuebox_core::{
     handshake::{Field, Method, Response, Rule, Value},
-    raw_json,
+    json::raw,
 };
 use serde_json::value::RawValue;
 use url::form_urlencoded;
@@ -105,7 +105,7 @@ fn in_form(form: &[u8], wanted: &str) -> Option<String> {
 fn in_json(body: &[u8], path: &str) -> Option<String> {
     let mut value: &RawValue = serde_json::from_slice(body).ok()?;
     for step in path.split('.') {
-        value = raw_json::member(value, step).or_else(|| raw_json::element(value, step.parse().ok()?))?;
+        value = raw::member(value, step).or_else(|| raw::element(value, step.parse().ok()?))?;
     }
     match value.get().as_bytes().first()? {
         b'"' => serde_json::from_str(value.get()).ok(),

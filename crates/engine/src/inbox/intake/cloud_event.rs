@@ -14,11 +14,9 @@ use queuebox_core::{
 };
 use serde_json::value::RawValue;
 
-use super::{
-    body_format::{CONTENT_TYPE, JSON, without_byte_order_mark},
-    split::is_json,
-};
+use super::body_format::{CONTENT_TYPE, JSON, without_byte_order_mark};
 use crate::inbox::attributes::{KEY_CHARACTERS_MAX, digest};
+use crate::json::is_json;
 
 /// What the header of an attribute begins with.
 pub(super) const PREFIX: &str = "ce-";

@@ -166,6 +166,7 @@ impl SourceIntake {
                 Unusable::NotJson { offset } => {
                     (Refusal::NotJson, format!("Invalid JSON: {}", body_format::mistake(&received, *offset)))
                 }
+                Unusable::Exponents { .. } => (Refusal::TooLarge, problem.to_string()),
                 _ => (Refusal::BadAttribute, problem.to_string()),
             };
             return self.refuse(kind, Rejection::ExtractionFailed, reason);

@@ -59,7 +59,7 @@ impl SourceIntake {
         let unpacked = match self.config.settings.body_mode {
             BodyMode::CloudEvents if cloud_event::is_binary(&whole) => cloud_event::binary(whole.clone()).ok(),
             BodyMode::CloudEvents => cloud_event::structured(whole.clone()).ok(),
-            _ if form::is_form(&whole) && !super::split::is_json(&whole.body) => {
+            _ if form::is_form(&whole) && !crate::json::is_json(&whole.body) => {
                 form::to_json(&whole.body).ok().map(|body| Received { body, ..whole.clone() })
             }
             _ => None,

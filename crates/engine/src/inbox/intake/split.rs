@@ -1,9 +1,10 @@
 //! Finds the elements of a JSON array or of NDJSON. Each keeps its bytes.
 
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 
-use crate::json::{Limits, Scalar, Sink, Text, Unusable, scan};
+use crate::json::is_json;
 
 /// All are stored by one statement. From 5,000 rows on, SQL Server may lock the whole table.
 pub(super) const ELEMENTS_MAX: usize = 4_000;
@@ -19,15 +20,12 @@ pub(super) enum Split {
 }
 
 pub(super) fn split(body: &Bytes) -> Split {
-    let mut counter = Counter::default();
     // Other problems are those of one element, and are reported with its number.
-    if matches!(scan(body, Limits::default(), &mut counter), Err(Unusable::NotJson { .. })) {
+    if !is_json(body) {
         return lines(body);
     }
-    if !body.trim_ascii_start().starts_with(b"[") {
-        return Split::Whole;
-    }
-    if counter.elements > ELEMENTS_MAX {
+    // Counting takes no memory for the elements.
+    if serde_json::from_slice::<Vec<IgnoredAny>>(body).is_ok_and(|elements| elements.len() > ELEMENTS_MAX) {
         return Split::TooMany;
     }
     match serde_json::from_slice::<Vec<&RawValue>>(body) {
@@ -45,34 +43,5 @@ fn lines(body: &Bytes) -> Split {
         Split::TooMany
     } else {
         Split::Elements(lines.into_iter().map(|line| body.slice_ref(line)).collect())
-    }
-}
-
-/// It is one JSON value, though perhaps none that can be stored.
-pub(super) fn is_json(text: &[u8]) -> bool {
-    !matches!(scan(text, Limits::default(), &mut ()), Err(Unusable::NotJson { .. }))
-}
-
-/// Counts the values in the outermost container, before memory is taken for each.
-#[derive(Default)]
-struct Counter {
-    depth: usize,
-    elements: usize,
-}
-
-impl Sink<'_> for Counter {
-    fn name(&mut self, _: Text<'_>) {}
-
-    fn scalar(&mut self, _: Scalar<'_>) {
-        self.elements += usize::from(self.depth == 1);
-    }
-
-    fn open(&mut self, _: bool) {
-        self.elements += usize::from(self.depth == 1);
-        self.depth += 1;
-    }
-
-    fn close(&mut self, _: bool) {
-        self.depth -= 1;
     }
 }

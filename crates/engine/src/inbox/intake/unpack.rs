@@ -25,7 +25,10 @@ use super::{
     split::{ELEMENTS_MAX, Split, split},
     webhook::Receipt,
 };
-use crate::inbox::observer::{InboxEvent, Rejection};
+use crate::{
+    inbox::observer::{InboxEvent, Rejection},
+    json::growth_of,
+};
 
 /// Requests with several elements that one source prepares and stores at the same time.
 pub(super) const REQUESTS_AT_ONCE: usize = 3;
@@ -75,7 +78,7 @@ impl SourceIntake {
             };
             match prepared {
                 Ok(candidate) => {
-                    bytes += weight(&candidate.row);
+                    bytes += weight(&candidate.row) + growth_of(&candidate.row.payload);
                     rows.push(candidate);
                 }
                 Err(Admission::Filtered) => {}
@@ -85,7 +88,9 @@ impl SourceIntake {
                 Err(admission) => return Err(admission),
             }
             if rows.len() > 1 && bytes > bytes_max {
-                return Err(self.too_large(&format!("more than {bytes_max} bytes with the headers of each element")));
+                return Err(self.too_large(&format!(
+                    "more than {bytes_max} bytes with the headers of each element and the digits of its exponents"
+                )));
             }
         }
         Ok(rows)

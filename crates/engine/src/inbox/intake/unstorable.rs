@@ -12,13 +12,14 @@ use super::{
 };
 use crate::{inbox::attributes::Attributes, json::Limits};
 
-const NO_LIMITS: Limits = Limits { depth_max: u32::MAX };
+/// The walk over a text takes stack for each level.
+const LENIENT: Limits = Limits { depth_max: 1_000, growth_max: usize::MAX };
 
 impl SourceIntake {
     /// The attributes of a message, as far as its body lets them be read.
     pub(super) async fn read_leniently(&self, received: &Received) -> Attributes {
         let readable = Received { body: readable(&received.body), ..received.clone() };
-        let read = self.reader.uncounted(&self.config).read_within(&self.config, &readable, NO_LIMITS).await;
+        let read = self.reader.uncounted(&self.config).read_within(&self.config, &readable, LENIENT).await;
         read.unwrap_or_else(|_| self.reader.without_body(&self.config, received))
     }
 

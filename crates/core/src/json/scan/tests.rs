@@ -27,11 +27,11 @@ fn what_is_no_json_is_told_where() {
         ("{\"a\"}", 4),
         ("[1,]", 3),
         ("01", 1),
-        ("1.", 2),
-        ("tru", 0),
+        ("[1.]", 3),
+        ("tru", 3),
         ("{} x", 3),
         ("[1}", 2),
-        ("\"a\u{1}\"", 2),
+        ("[\n1,\n x]", 6),
     ] {
         assert_eq!(check(text), Err(Unusable::NotJson { offset }), "{text}");
     }
@@ -46,9 +46,22 @@ fn what_no_database_stores_is_unusable() {
     assert_eq!(check(r#"{"id":"n3","s":"\ud800"}"#), Err(Unusable::LoneSurrogate));
     assert_eq!(check(r#"["\ude00\ud83d"]"#), Err(Unusable::LoneSurrogate));
     assert_eq!(check(r#"["\ud83d\u0041"]"#), Err(Unusable::LoneSurrogate));
+    assert_eq!(check(&"9".repeat(4_300)), Ok(()));
+    assert_eq!(check(&"9".repeat(4_301)), Err(Unusable::LongNumber));
     assert_eq!(check(&nested(100)), Ok(()));
     assert_eq!(check(&nested(101)), Err(Unusable::TooDeep { depth_max: 100 }));
     assert!(matches!(check(r#"["\u0000""#), Err(Unusable::NotJson { .. })), "no JSON wins");
+}
+
+#[test]
+fn exponents_count_with_the_digits_that_they_stand_for() {
+    let array = |number: &str, count: usize| format!("[{}]", vec![number; count].join(","));
+    for (number, count) in [("1e308", 3_000), ("1e131071", 7), ("1.25e-12", 500_000)] {
+        assert_eq!(check(&array(number, count)), Ok(()), "{count} × {number}");
+    }
+    for (number, count) in [("1e308", 4_000), ("1E+131071", 9), ("1e-16383", 100), ("1e99999999999999999999", 1)] {
+        assert_eq!(check(&array(number, count)), Err(Unusable::Exponents { digits_max: 1 << 20 }), "{number}");
+    }
 }
 
 #[test]
@@ -60,17 +73,15 @@ fn a_million_levels_overflow_nothing() {
 #[derive(Default)]
 struct Texts(Vec<String>);
 
-impl<'a> Sink<'a> for Texts {
-    fn name(&mut self, name: Text<'a>) {
-        self.0.push(name.decoded().into_owned());
+impl Sink for Texts {
+    fn name(&mut self, name: &str) {
+        self.0.push(name.to_owned());
     }
-    fn scalar(&mut self, value: Scalar<'a>) {
+    fn scalar(&mut self, value: Scalar<'_>) {
         if let Scalar::Text(text) = value {
-            self.0.push(text.decoded().into_owned());
+            self.0.push(text.to_owned());
         }
     }
-    fn open(&mut self, _: bool) {}
-    fn close(&mut self, _: bool) {}
 }
 
 #[test]
@@ -111,9 +122,8 @@ proptest! {
 
     #[test]
     fn agrees_with_serde(text in nearly_json()) {
-        let theirs = serde_json::from_str::<&serde_json::value::RawValue>(&text).is_ok();
-        let ours = !matches!(check(&text), Err(Unusable::NotJson { .. }));
-        prop_assert_eq!(ours, theirs, "{}", text);
+        let is_usable = !matches!(check(&text), Err(Unusable::NotJson { .. }));
+        prop_assert_eq!(is_usable, is_json(text.as_bytes()), "{}", text);
     }
 
     #[test]
