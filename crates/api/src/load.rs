@@ -135,7 +135,7 @@ impl Manifests {
                         namespace: String::new(),
                         name: String::new(),
                     };
-                    found.document(&document);
+                    found.value(&document.value, document.line);
                 }
                 Err(error) => self.problems.push(Problem::of_file(format!("{file}:{}", error.line), error.message)),
             }
@@ -176,13 +176,6 @@ impl Found<'_> {
     fn error(&mut self, path: &str, message: impl Into<String>) {
         let problem = self.problem(path, message);
         self.manifests.problems.push(problem);
-    }
-
-    fn document(&mut self, document: &yaml::Document) {
-        self.value(&document.value, document.line);
-        for path in &document.repeated {
-            self.error(path, "duplicate key");
-        }
     }
 
     /// A manifest, or a list of them: an array, a `List`, or what the API server returns, such as a `RelayList`.

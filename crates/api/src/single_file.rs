@@ -228,6 +228,10 @@ impl<'f> Reading<'f> {
 
     fn parse(&mut self, text: &str) -> Option<Map<String, Value>> {
         let mut documents = yaml::read(text);
+        // The parser may return the start of a broken document before its error.
+        if let Some(broken) = documents.iter().position(Result::is_err) {
+            documents = vec![documents.swap_remove(broken)];
+        }
         if documents.len() > 1 {
             self.problem("", "the file must contain a single document", None);
         }
@@ -238,18 +242,13 @@ impl<'f> Reading<'f> {
                 self.out.notes.push(message.to_owned());
                 Some(Map::new())
             }
-            Some(Ok(document)) => {
-                for path in &document.repeated {
-                    self.problem(path, "duplicate key", None);
+            Some(Ok(document)) => match document.value {
+                Value::Object(root) => Some(root),
+                _ => {
+                    self.problem("", "the file is not a QueueBox configuration", None);
+                    None
                 }
-                match document.value {
-                    Value::Object(root) => Some(root),
-                    _ => {
-                        self.problem("", "the file is not a QueueBox configuration", None);
-                        None
-                    }
-                }
-            }
+            },
             Some(Err(error)) => {
                 let place = format!("{}:{}", self.file, error.line);
                 self.out.manifests.problems.push(Problem::of_file(place, error.message));

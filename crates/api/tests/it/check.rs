@@ -367,8 +367,10 @@ fn all_errors_at_once() {
         ("Destination", "c", "{}"),
         ("Destinaton", "d", "{}"),
     ]);
-    let text =
-        format!("{text}---\nkind: [\n---\n{}", manifest("Source", "E", "{relayRef: {name: shop}, nats: {}, nats: {}}"));
+    let text = format!(
+        "{text}---\n{{a: 1, a: 2}}\n---\n{}---\nkind: [\n",
+        manifest("Source", "E", "{relayRef: {name: shop}, nats: {}}")
+    );
     insta::assert_snapshot!(problems(&text).join("\n"));
 }
 

@@ -43,7 +43,7 @@ fn what_cannot_be_read_is_named() {
     let file = folder.path().join("m.yaml");
     fs::write(
         &file,
-        "a: [\n---\njust text\n---\nkind: Relay\nmetadata: {name: a}\n---\napiVersion: queuebox.io/v1\nkind: Relay\nmetadata: {name: b}\n---\n\
+        "a: {b: 1, b: 2}\n---\njust text\n---\nkind: Relay\nmetadata: {name: a}\n---\napiVersion: queuebox.io/v1\nkind: Relay\nmetadata: {name: b}\n---\n\
          apiVersion: queuebox.io/v1alpha1\nkind: Rely\n---\napiVersion: apps/v1\nkind: Deployment\nmetadata: {name: d}\n---\n\
          apiVersion: queuebox.io/v1alpha1\nkind: Relay\nmetadata: {name: A_b, lables: {}}\nspce: {}\n---\n\
          apiVersion: queuebox.io/v1alpha1\nkind: Relay\n---\nkind: Secret\napiVersion: v1\nmetadata: {name: s}\ndata: {a: canary-7731}\n",
@@ -84,10 +84,10 @@ fn manifests_are_read_as_tools_write_them() {
     let whole = format!(r#"{{"apiVersion": "v1", "kind": "Secret", {secret}}}"#);
     let texts = [
         format!("[{relay}, {whole}]"),
-        format!("{relay}\n{whole}\n"),
         format!("--- # from a chart\n---\nnull\n---\n{relay}\n---\n{whole}\n"),
         format!(
             r#"{{"apiVersion": "queuebox.io/v1alpha1", "kind": "RelayList", "items": [{relay}]}}
+---
                {{"apiVersion": "v1", "kind": "SecretList", "items": [{{{secret}}}]}}"#
         ),
     ];

@@ -14,7 +14,6 @@ struct Row {
 fn rows() -> Vec<Row> {
     let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/accept-deny.yaml")).unwrap();
     let document = yaml::read(&text).remove(0).unwrap();
-    assert_eq!(document.repeated, [""; 0]);
     let word = |row: &Value, field: &str| row[field].as_str().unwrap_or_else(|| panic!("{field} in {row}")).to_owned();
     let list = document.value.as_array().unwrap().clone();
     list.iter()
