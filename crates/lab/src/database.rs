@@ -177,7 +177,7 @@ impl Database {
 
 impl Tx {
     pub(crate) async fn execute(&mut self, sql: &str, values: &[&str]) -> anyhow::Result<u64> {
-        let sql = match self.0.connection {
+        let sql = match *self.0.connection {
             // Parameters have no numbers there. Each statement of the lab has them once and in order.
             Connection::Mysql(_) => {
                 (1..=values.len()).fold(sql.to_owned(), |sql, n| sql.replace(&format!("${n}"), "?"))

@@ -1,18 +1,17 @@
-//! Connections that are used again, and transactions on them. The driver of SQL Server has no pool of its own.
+//! Connections that are used again, and transactions on them.
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context as _, Result};
-use parking_lot::Mutex;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::{Instant, sleep, timeout},
-};
+use anyhow::{Context as _, Result, anyhow};
+use queuebox_sql::pool::{self, Connector, PoolError, Pooled};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{Bound, Connection, Row};
 
-const CONNECTIONS_MAX: usize = 60;
+const CONNECTIONS_MAX: u32 = 60;
 const CONNECT_MAX: Duration = Duration::from_secs(90);
+/// How long a caller waits while all connections are in use.
+const WAIT_MAX: Duration = Duration::from_secs(600);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How a [`Pool`] opens connections.
@@ -26,12 +25,7 @@ pub struct PoolOptions {
 
 /// Connections to one database. One is used again only after a clean result, so dropping it rolls back.
 #[derive(Clone)]
-pub struct Pool {
-    url: Arc<str>,
-    options: PoolOptions,
-    idle: Arc<Mutex<Vec<Connection>>>,
-    permits: Arc<Semaphore>,
-}
+pub struct Pool(Arc<pool::Pool<Server>>);
 
 /// Leaves out the URL, which may have a password.
 impl std::fmt::Debug for Pool {
@@ -43,72 +37,85 @@ impl std::fmt::Debug for Pool {
 impl Pool {
     /// Opens a first connection, as [`Connection::open`] does.
     pub async fn open(url: &str, options: PoolOptions) -> Result<Self> {
-        let pool =
-            Self { url: url.into(), options, idle: Arc::default(), permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)) };
-        pool.put_back(pool.connect().await?);
+        let pool = pool::Pool::new(Server { url: url.to_owned(), options }, CONNECTIONS_MAX, WAIT_MAX);
+        let pool = Self(Arc::new(pool));
+        pool.take().await?.set_clean(true);
         Ok(pool)
     }
 
     pub fn url(&self) -> &str {
-        &self.url
+        &self.0.connector().url
     }
 
     /// See [`Connection::execute`].
     pub async fn execute(&self, sql: &str, values: &[Bound]) -> Result<u64> {
-        let (mut connection, _permit) = self.take().await?;
-        connection.execute(sql, values).await.inspect(|_| self.put_back(connection))
+        let mut connection = self.take().await?;
+        connection.execute(sql, values).await.inspect(|_| connection.set_clean(true))
     }
 
     /// See [`Connection::rows`].
     pub async fn rows(&self, sql: &str, values: &[Bound]) -> Result<Vec<Row>> {
-        let (mut connection, _permit) = self.take().await?;
-        connection.rows(sql, values).await.inspect(|_| self.put_back(connection))
+        let mut connection = self.take().await?;
+        connection.rows(sql, values).await.inspect(|_| connection.set_clean(true))
     }
 
     /// See [`Connection::number`].
     pub async fn number(&self, sql: &str) -> Result<i64> {
-        let (mut connection, _permit) = self.take().await?;
-        connection.number(sql).await.inspect(|_| self.put_back(connection))
+        let mut connection = self.take().await?;
+        connection.number(sql).await.inspect(|_| connection.set_clean(true))
     }
 
     /// Begins a transaction that will write. On SQLite it takes the write lock at once.
     pub async fn begin(&self) -> Result<Transaction> {
-        let (mut connection, _permit) = self.take().await?;
-        let sql = match connection {
+        let mut connection = self.take().await?;
+        let sql = match *connection {
             Connection::Postgres(_) | Connection::Mysql(_) => "BEGIN",
             Connection::Sqlite(_) => "BEGIN IMMEDIATE",
             Connection::SqlServer(_) => "BEGIN TRANSACTION",
         };
         connection.run(sql).await?;
-        Ok(Transaction { connection, pool: self.clone(), _permit })
+        Ok(Transaction { connection })
     }
 
     /// Closes the connections that are not in use.
     pub async fn close(&self) {
-        while let Some(connection) = self.take_idle() {
+        for connection in self.0.take_idle() {
             connection.close().await;
         }
     }
 
-    async fn take(&self) -> Result<(Connection, OwnedSemaphorePermit)> {
-        let permit = self.permits.clone().acquire_owned().await?;
-        while let Some(mut connection) = self.take_idle() {
-            if connection.run("SELECT 1").await.is_ok() {
-                return Ok((connection, permit));
-            }
-        }
-        Ok((self.connect().await?, permit))
+    async fn take(&self) -> Result<Pooled<Server>> {
+        // Tests restart servers at any time.
+        self.0.doubt();
+        let mut connection = self.0.get().await.map_err(|error| match error {
+            PoolError::Connect(error) => error,
+            other => anyhow!("no connection: {other:?}"),
+        })?;
+        connection.set_clean(false);
+        Ok(connection)
+    }
+}
+
+/// Opens the connections of a [`Pool`].
+pub struct Server {
+    url: String,
+    options: PoolOptions,
+}
+
+impl Connector for Server {
+    type Connection = Connection;
+    type Error = anyhow::Error;
+
+    async fn is_usable(&self, connection: &mut Connection) -> bool {
+        connection.run("SELECT 1").await.is_ok()
     }
 
-    fn take_idle(&self) -> Option<Connection> {
-        self.idle.lock().pop()
+    /// `open` has been patient already.
+    fn may_pass(&self, _: &anyhow::Error) -> bool {
+        false
     }
 
-    fn put_back(&self, connection: Connection) {
-        self.idle.lock().push(connection);
-    }
-
-    async fn connect(&self) -> Result<Connection> {
+    async fn open(&self) -> Result<Connection> {
         let deadline = Instant::now() + self.options.patience;
         let mut connection = loop {
             match timeout(CONNECT_MAX, Connection::open(&self.url)).await.context("cannot connect in time")? {
@@ -132,11 +139,14 @@ fn is_unavailable(error: &anyhow::Error) -> bool {
 }
 
 /// An open transaction. It is rolled back when it is dropped.
-#[derive(Debug)]
 pub struct Transaction {
-    pub connection: Connection,
-    pool: Pool,
-    _permit: OwnedSemaphorePermit,
+    pub connection: Pooled<Server>,
+}
+
+impl std::fmt::Debug for Transaction {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Transaction").finish_non_exhaustive()
+    }
 }
 
 impl Transaction {
@@ -150,7 +160,7 @@ impl Transaction {
 
     async fn end(mut self, sql: &str) -> Result<()> {
         self.connection.run(sql).await?;
-        self.pool.put_back(self.connection);
+        self.connection.set_clean(true);
         Ok(())
     }
 }

@@ -97,7 +97,7 @@ fn may_see(krate: &str) -> Option<BTreeSet<&'static str>> {
         "queuebox-operator" => vec![SUPERVISOR, "queuebox-api", "queuebox-pages"],
         // The real engine on real databases, without manifests.
         "queuebox-lab" => [&[core, "queuebox-engine", SQL_CLIENT][..], &STORES].concat(),
-        SQL_CLIENT => vec!["queuebox-sqlserver"],
+        SQL_CLIENT => vec!["queuebox-sql", "queuebox-sqlserver"],
         _ => return None,
     };
     Some(seen.into_iter().collect())

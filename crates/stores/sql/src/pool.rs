@@ -8,18 +8,16 @@
 
 use std::{
     ops::{Deref, DerefMut},
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::Arc,
     time::Duration,
 };
 
-use parking_lot::{Mutex, MutexGuard};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::{Instant, timeout, timeout_at},
+use deadpool::{
+    Runtime,
+    managed::{self, Manager, Metrics, Object, QueueMode, RecycleError, RecycleResult, TimeoutType, Timeouts},
 };
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
 
 /// A connection that nobody used for so long is closed: firewalls forget it.
 const IDLE_MAX: Duration = Duration::from_secs(600);
@@ -63,42 +61,81 @@ pub enum PoolError<E> {
     Connect(E),
 }
 
-/// At most so many connections, opened when they are needed.
+impl<E> From<managed::PoolError<E>> for PoolError<E> {
+    fn from(error: managed::PoolError<E>) -> Self {
+        match error {
+            managed::PoolError::Backend(error) => Self::Connect(error),
+            managed::PoolError::Timeout(TimeoutType::Wait) => Self::TimedOut,
+            managed::PoolError::Timeout(_) => Self::Silent,
+            // The pool has a runtime and no hooks, so the other errors don't occur.
+            _ => Self::Closed,
+        }
+    }
+}
+
+/// A limited number of connections, opened when they are needed.
 pub struct Pool<C: Connector> {
-    shared: Arc<Shared<C>>,
-}
-
-struct Shared<C: Connector> {
-    connector: C,
-    permits: Arc<Semaphore>,
-    size: u32,
+    connections: managed::Pool<Lifecycle<C>>,
+    doubt: Doubt,
     timeout: Duration,
-    idle: Mutex<Vec<Idle<C::Connection>>>,
-    /// Connections that were last used before this moment are looked at before they are used again.
-    suspect: Mutex<Option<Instant>>,
-    waiting: AtomicU32,
 }
 
-struct Idle<T> {
+/// Connections that were last used before this moment are looked at before they are used again.
+#[derive(Clone, Default)]
+struct Doubt(Arc<Mutex<Option<Instant>>>);
+
+impl Doubt {
+    fn raise(&self) {
+        *self.0.lock() = Some(Instant::now());
+    }
+
+    fn covers(&self, used: Instant) -> bool {
+        self.0.lock().is_some_and(|raised| used <= raised)
+    }
+}
+
+/// Opens connections, and decides which idle ones are used again.
+struct Lifecycle<C> {
+    connector: C,
+    doubt: Doubt,
+}
+
+struct Entry<T> {
     connection: T,
-    opened: Instant,
     used: Instant,
+}
+
+impl<C: Connector> Manager for Lifecycle<C> {
+    type Type = Entry<C::Connection>;
+    type Error = C::Error;
+
+    async fn create(&self) -> Result<Self::Type, C::Error> {
+        Ok(Entry { connection: self.connector.open().await?, used: Instant::now() })
+    }
+
+    async fn recycle(&self, idle: &mut Self::Type, metrics: &Metrics) -> RecycleResult<C::Error> {
+        if idle.used.elapsed() > IDLE_MAX || metrics.age() > AGE_MAX {
+            return Err(RecycleError::message("too old"));
+        }
+        if self.doubt.covers(idle.used) && !self.connector.is_usable(&mut idle.connection).await {
+            return Err(RecycleError::message("broken"));
+        }
+        Ok(())
+    }
 }
 
 impl<C: Connector> Pool<C> {
     /// Of `size` connections. `timeout` is for waiting for a free one, and for opening one: while the server refuses, it is tried until the time is over,
     /// so that a restart of the server goes unnoticed.
     pub fn new(connector: C, size: u32, timeout: Duration) -> Self {
-        let shared = Shared {
-            connector,
-            permits: Arc::new(Semaphore::new(size as usize)),
-            size,
-            timeout,
-            idle: Mutex::default(),
-            suspect: Mutex::default(),
-            waiting: AtomicU32::new(0),
-        };
-        Self { shared: Arc::new(shared) }
+        let doubt = Doubt::default();
+        let builder = managed::Pool::builder(Lifecycle { connector, doubt: doubt.clone() })
+            .max_size(size as usize)
+            .queue_mode(QueueMode::Lifo)
+            .runtime(Runtime::Tokio1);
+        #[allow(clippy::expect_used, reason = "only a builder without a runtime fails")]
+        let connections = builder.build().expect("a pool");
+        Self { connections, doubt, timeout }
     }
 
     /// A connection.
@@ -106,9 +143,20 @@ impl<C: Connector> Pool<C> {
     /// # Errors
     /// None was free in time, or the server refused.
     pub async fn get(&self) -> Result<Pooled<C>, PoolError<C::Error>> {
-        let deadline = Instant::now() + self.shared.timeout;
-        let permit = self.permit(deadline).await?;
-        self.with(permit, Some(deadline)).await
+        let deadline = Instant::now() + self.timeout;
+        let mut pause = PAUSE;
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            match self.try_once(left, left).await {
+                Err(PoolError::Connect(error))
+                    if self.connector().may_pass(&error) && Instant::now() + pause < deadline =>
+                {
+                    sleep(pause).await;
+                    pause = (pause * 2).min(PAUSE_MAX);
+                }
+                result => return result,
+            }
+        }
     }
 
     /// A connection, or soon the reason why there is none.
@@ -116,132 +164,56 @@ impl<C: Connector> Pool<C> {
     /// # Errors
     /// As [`Pool::get`], without further tries to open one.
     pub async fn get_or_reason(&self) -> Result<Pooled<C>, PoolError<C::Error>> {
-        let deadline = Instant::now() + self.shared.timeout;
-        let permit = match timeout(REASON_AFTER, self.permit(deadline)).await {
-            Ok(permit) => permit?,
-            Err(_) => {
-                // Those who have the others may all be waiting for the server. When one can be opened, they are merely in use.
-                drop(self.open(None).await?);
-                self.permit(deadline).await?
-            }
-        };
-        self.with(permit, None).await
+        match self.try_once(REASON_AFTER, LOOK_TIMEOUT).await {
+            Err(PoolError::TimedOut) => {}
+            result => return result,
+        }
+        // Those who have the others may all be waiting for the server. When one can be opened, they are merely in use.
+        let opened = timeout(LOOK_TIMEOUT, self.connector().open()).await.map_err(|_| PoolError::Silent)?;
+        drop(opened.map_err(PoolError::Connect)?);
+        self.try_once(self.timeout.saturating_sub(REASON_AFTER), LOOK_TIMEOUT).await
     }
 
     /// The server is not what it was: idle connections are looked at before they are used again.
     pub fn doubt(&self) {
-        self.shared.doubt();
+        self.doubt.raise();
     }
 
     /// Open connections, idle ones, callers that wait.
     pub fn gauges(&self) -> (u32, u32, u32) {
         let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        let idle = number(self.shared.idle().len());
-        let in_use = self.shared.size.saturating_sub(number(self.shared.permits.available_permits()));
-        (in_use + idle, idle, self.shared.waiting.load(Ordering::Relaxed))
+        let status = self.connections.status();
+        (number(status.size), number(status.available), number(status.waiting))
+    }
+
+    /// Removes the idle connections from the pool.
+    pub fn take_idle(&self) -> Vec<C::Connection> {
+        self.connections.retain(|_, _| false).removed.into_iter().map(|idle| idle.connection).collect()
     }
 
     /// Closes idle connections now, and the others when they come back.
     pub fn close(&self) {
-        self.shared.permits.close();
-        self.shared.idle().clear();
+        self.connections.close();
     }
 
-    async fn permit(&self, deadline: Instant) -> Result<OwnedSemaphorePermit, PoolError<C::Error>> {
-        let _waiting = Waiting::on(&self.shared.waiting);
-        match timeout_at(deadline, self.shared.permits.clone().acquire_owned()).await {
-            Ok(Ok(permit)) => Ok(permit),
-            Ok(Err(_)) => Err(PoolError::Closed),
-            Err(_) => Err(PoolError::TimedOut),
-        }
+    /// What opens the connections.
+    pub fn connector(&self) -> &C {
+        &self.connections.manager().connector
     }
 
-    async fn with(
-        &self,
-        permit: OwnedSemaphorePermit,
-        until: Option<Instant>,
-    ) -> Result<Pooled<C>, PoolError<C::Error>> {
-        let pooled = |connection, opened| Pooled {
-            connection: Some(connection),
-            opened,
-            is_clean: true,
-            shared: self.shared.clone(),
-            _permit: permit,
-        };
-        loop {
-            let Some(mut idle) = self.shared.idle().pop() else { break };
-            if idle.used.elapsed() > IDLE_MAX || idle.opened.elapsed() > AGE_MAX {
-                continue;
-            }
-            let suspect = *self.shared.suspect.lock();
-            if suspect.is_none_or(|suspect| idle.used > suspect) || self.is_usable(&mut idle.connection).await {
-                return Ok(pooled(idle.connection, idle.opened));
-            }
-        }
-        let connection = self.open(until).await?;
-        Ok(pooled(connection, Instant::now()))
-    }
-
-    async fn is_usable(&self, connection: &mut C::Connection) -> bool {
-        matches!(timeout(LOOK_TIMEOUT, self.shared.connector.is_usable(connection)).await, Ok(true))
-    }
-
-    /// Tries until then, or once.
-    async fn open(&self, until: Option<Instant>) -> Result<C::Connection, PoolError<C::Error>> {
-        let deadline = until.unwrap_or_else(|| Instant::now() + LOOK_TIMEOUT);
-        let (mut pause, mut last) = (PAUSE, PoolError::Silent);
-        loop {
-            match timeout_at(deadline, self.shared.connector.open()).await {
-                Ok(Ok(connection)) => return Ok(connection),
-                Ok(Err(error)) => {
-                    let is_last = until.is_none() || !self.shared.connector.may_pass(&error);
-                    last = PoolError::Connect(error);
-                    if is_last || Instant::now() + pause >= deadline || self.shared.permits.is_closed() {
-                        return Err(last);
-                    }
-                }
-                Err(_) => return Err(last),
-            }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
-        }
-    }
-}
-
-impl<C: Connector> Shared<C> {
-    fn idle(&self) -> MutexGuard<'_, Vec<Idle<C::Connection>>> {
-        self.idle.lock()
-    }
-
-    fn doubt(&self) {
-        *self.suspect.lock() = Some(Instant::now());
-    }
-}
-
-/// Counts a caller while it waits.
-struct Waiting<'a>(&'a AtomicU32);
-
-impl<'a> Waiting<'a> {
-    fn on(count: &'a AtomicU32) -> Self {
-        count.fetch_add(1, Ordering::Relaxed);
-        Self(count)
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+    async fn try_once(&self, wait: Duration, open: Duration) -> Result<Pooled<C>, PoolError<C::Error>> {
+        let timeouts = Timeouts { wait: Some(wait), create: Some(open), recycle: Some(LOOK_TIMEOUT) };
+        let entry = self.connections.timeout_get(&timeouts).await?;
+        Ok(Pooled { entry: Some(entry), is_clean: true, doubt: self.doubt.clone() })
     }
 }
 
 /// A connection of a [`Pool`].
 pub struct Pooled<C: Connector> {
     /// Until it is dropped.
-    connection: Option<C::Connection>,
-    opened: Instant,
+    entry: Option<Object<Lifecycle<C>>>,
     is_clean: bool,
-    shared: Arc<Shared<C>>,
-    _permit: OwnedSemaphorePermit,
+    doubt: Doubt,
 }
 
 impl<C: Connector> Pooled<C> {
@@ -252,7 +224,7 @@ impl<C: Connector> Pooled<C> {
 
     /// The server broke this connection, so the idle ones may be broken as well.
     pub fn doubt_others(&self) {
-        self.shared.doubt();
+        self.doubt.raise();
     }
 }
 
@@ -261,32 +233,31 @@ impl<C: Connector> Deref for Pooled<C> {
 
     fn deref(&self) -> &C::Connection {
         #[allow(clippy::expect_used, reason = "taken by `drop` alone")]
-        self.connection.as_ref().expect("a connection")
+        &self.entry.as_ref().expect("a connection").connection
     }
 }
 
 impl<C: Connector> DerefMut for Pooled<C> {
     fn deref_mut(&mut self) -> &mut C::Connection {
         #[allow(clippy::expect_used, reason = "taken by `drop` alone")]
-        self.connection.as_mut().expect("a connection")
+        &mut self.entry.as_mut().expect("a connection").connection
     }
 }
 
 impl<C: Connector> Drop for Pooled<C> {
     fn drop(&mut self) {
-        // Under the lock that `close` takes after it has closed the semaphore.
-        let mut idle = self.shared.idle();
-        if self.is_clean
-            && !self.shared.permits.is_closed()
-            && let Some(connection) = self.connection.take()
-        {
-            idle.push(Idle { connection, opened: self.opened, used: Instant::now() });
+        match self.entry.take() {
+            Some(mut entry) if self.is_clean => entry.used = Instant::now(),
+            Some(entry) => drop(Object::take(entry)),
+            None => {}
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
     use super::*;
 
     /// A server whose connections have numbers.
