@@ -139,7 +139,7 @@ impl Opener {
                 if let Some((_, proxy)) = &self.proxy {
                     progress.enter(Phase::Tunnelling);
                     let server = format!("{}:{}", self.server.host, self.server.port);
-                    proxy::tunnel(&mut tcp, &server, proxy::authorization(proxy)?).await.map_err(|reason| {
+                    tcp = proxy::tunnel(tcp, &server, proxy::authorization(proxy)?).await.map_err(|reason| {
                         SendError::Tunnel { proxy: first_hop.shown(), server: self.server.shown(), reason }
                     })?;
                 }

@@ -4,17 +4,21 @@
 use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use http::{HeaderValue, StatusCode};
-use queuebox_core::settings::auth::Proxy;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
+use bytes::Bytes;
+use http::{
+    HeaderValue, Request, StatusCode,
+    header::{HOST, PROXY_AUTHORIZATION},
 };
+use http_body_util::Empty;
+use hyper::client::conn::http1::Builder;
+use hyper_util::rt::TokioIo;
+use queuebox_core::settings::auth::Proxy;
+use tokio::net::TcpStream;
 
 use crate::SecretError;
 
-/// Longest response to `CONNECT`.
-const RESPONSE_BYTES_MAX: usize = 64 * 1024;
+/// Only the status of the response to `CONNECT` counts, so its headers may be many, or invalid.
+const HEADERS_MAX: usize = 1_000;
 
 /// Why a proxy has opened no tunnel. It holds no text of the proxy.
 #[derive(Debug, thiserror::Error)]
@@ -23,10 +27,10 @@ pub(crate) enum TunnelError {
     LoginRefused,
     #[error("it responded HTTP {0}")]
     Status(StatusCode),
-    #[error("{0}")]
-    Protocol(&'static str),
     #[error(transparent)]
-    Io(#[from] std::io::Error),
+    Request(#[from] http::Error),
+    #[error(transparent)]
+    Exchange(#[from] hyper::Error),
 }
 
 /// The value of `Proxy-Authorization`.
@@ -48,31 +52,23 @@ pub(crate) fn secrets(proxy: &Proxy) -> Vec<Arc<str>> {
 
 /// Asks the proxy on `stream` for a tunnel to `server`.
 pub(super) async fn tunnel(
-    stream: &mut TcpStream,
+    stream: TcpStream,
     server: &str,
     login: Option<HeaderValue>,
-) -> Result<(), TunnelError> {
-    let mut request = format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n").into_bytes();
-    if let Some(login) = login {
-        request.extend([b"Proxy-Authorization: ".as_slice(), login.as_bytes(), b"\r\n"].concat());
-    }
-    request.extend(b"\r\n");
-    stream.write_all(&request).await?;
-    // In TLS the client speaks first, so this reads nothing that belongs to the tunnel.
-    let mut response = Vec::with_capacity(512);
-    while !response.windows(4).any(|end| end == b"\r\n\r\n") {
-        if response.len() > RESPONSE_BYTES_MAX {
-            return Err(TunnelError::Protocol("its response is too long"));
+) -> Result<TcpStream, TunnelError> {
+    let mut request = Request::connect(server).header(HOST, server).body(Empty::<Bytes>::new())?;
+    request.headers_mut().extend(login.map(|login| (PROXY_AUTHORIZATION, login)));
+    let mut builder = Builder::new();
+    builder.title_case_headers(true).ignore_invalid_headers_in_responses(true).max_headers(HEADERS_MAX);
+    let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
+    let asked = async move {
+        match sender.send_request(request).await?.status() {
+            status if status.is_success() => Ok(()),
+            StatusCode::PROXY_AUTHENTICATION_REQUIRED => Err(TunnelError::LoginRefused),
+            status => Err(TunnelError::Status(status)),
         }
-        if stream.read_buf(&mut response).await? == 0 {
-            return Err(TunnelError::Protocol("it closed the connection"));
-        }
-    }
-    let status = response.get(9..12).filter(|_| response.starts_with(b"HTTP/1."));
-    match status.and_then(|digits| StatusCode::from_bytes(digits).ok()) {
-        Some(status) if status.is_success() => Ok(()),
-        Some(StatusCode::PROXY_AUTHENTICATION_REQUIRED) => Err(TunnelError::LoginRefused),
-        Some(status) => Err(TunnelError::Status(status)),
-        None => Err(TunnelError::Protocol("its response is not HTTP")),
-    }
+    };
+    // In TLS the client speaks first, so nothing that belongs to the tunnel has been read.
+    let ((), parts) = tokio::try_join!(asked, async { Ok(connection.without_shutdown().await?) })?;
+    Ok(parts.io.into_inner())
 }
