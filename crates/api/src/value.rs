@@ -6,6 +6,7 @@
 
 use std::{borrow::Cow, fmt, time::Duration};
 
+pub use queuebox_core::age::short_age;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
@@ -259,6 +260,9 @@ mod tests {
             ("1h0m0s", 3_600_000),
             ("1.5s", 1_500),
             ("0.1h", 360_000),
+            ("0.333h", 1_198_800),
+            ("0.001d", 86_400),
+            ("0.30000000000000004s", 301),
             ("1m0.05s", 60_050),
             ("2000us", 2),
             ("500µs", 1),

@@ -10,6 +10,7 @@
 //!             (Intake)              (one transaction)         (lanes, settle)
 //! ```
 
+pub mod age;
 pub mod amqp;
 pub mod attempts;
 pub mod blame;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use queuebox_api::spec::status::{BacklogStatus, RelayStatus};
+use queuebox_api::value::short_age;
 
 use crate::plan::{
     sample::{age, freshest, work},
@@ -61,15 +62,5 @@ fn has_moved(before: Option<i64>, now: Option<i64>) -> bool {
             (before == 0) != (now == 0) || (before - now).unsigned_abs() * 10 > before.unsigned_abs()
         }
         _ => true,
-    }
-}
-
-/// `0s`, `45s`, `12m`, `3h`, `2d`.
-fn short_age(seconds: i64) -> String {
-    match seconds {
-        ..120 => format!("{seconds}s"),
-        120..7_200 => format!("{}m", seconds / 60),
-        7_200..172_800 => format!("{}h", seconds / 3_600),
-        _ => format!("{}d", seconds / 86_400),
     }
 }

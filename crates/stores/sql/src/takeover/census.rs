@@ -81,7 +81,7 @@ pub async fn begin<S: Scan>(
     let published = to_mark.rows + marked.rows;
     let unpublished = waiting.rows + finished.rows;
     let oldest = match waiting.oldest_seconds {
-        Some(seconds) => format!(", and the oldest of them is {} old", age(seconds)),
+        Some(seconds) => format!(", and the oldest of them is {} old", queuebox_core::age::short_age(seconds)),
         None if waiting.rows > 0 => {
             ", whose age is unknown without a time in database.columnMapping.outbox.createdAt".into()
         }
@@ -254,11 +254,4 @@ async fn count<S: Scan>(
         }
     }
     Ok(census)
-}
-
-/// Writes a number of seconds in the largest unit of which it has two.
-fn age(seconds: i64) -> String {
-    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
-    let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2 * length).unwrap_or((1, "s"));
-    format!("{}{unit}", seconds.max(0) / length)
 }
