@@ -1,4 +1,4 @@
-//! The relay: moves push rows from the inbox into the outbox (contract 4.5, 5.2, 8).
+//! The forwarder: moves push rows from the inbox into the outbox (contract 4.5, 5.2, 8).
 //!
 //! ```text
 //!             due push rows of my lanes
@@ -70,7 +70,7 @@ pub struct InboxAssignment {
     pub lease_until: Instant,
 }
 
-/// How the relay works.
+/// How the forwarder works.
 #[derive(Debug, Clone)]
 pub struct ForwardConfig {
     /// Longest idle wait.
@@ -85,7 +85,7 @@ pub struct ForwardConfig {
     pub topics: HashMap<String, Template>,
 }
 
-/// What the relay works with.
+/// What the forwarder works with.
 #[derive(Clone)]
 pub struct ForwardParts {
     /// The table.
@@ -104,7 +104,7 @@ pub struct ForwardParts {
     pub observer: Arc<dyn InboxObserver>,
     /// Where spans go.
     pub tracer: Tracer,
-    /// Ends the relay behind the batch under way.
+    /// Ends the forwarder behind the batch under way.
     pub stop: CancellationToken,
 }
 
@@ -123,7 +123,7 @@ impl ForwardParts {
     }
 }
 
-/// How the relay is, for health and status.
+/// How the forwarder is, for health and status.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ForwardHealth {
     /// Why the last pass failed; `None` = it did not.
@@ -187,7 +187,7 @@ enum Pass {
 }
 
 impl Forwarder {
-    /// A relay that has not begun.
+    /// A forwarder that has not begun.
     pub fn new(config: ForwardConfig, parts: ForwardParts) -> Self {
         let (in_use, health) = (watch::Sender::new(LaneSet::EMPTY), watch::Sender::new(ForwardHealth::default()));
         Self {
@@ -217,7 +217,7 @@ impl Forwarder {
         self.in_use.subscribe()
     }
 
-    /// How the relay is.
+    /// How the forwarder is.
     pub fn health(&self) -> watch::Receiver<ForwardHealth> {
         self.health.subscribe()
     }

@@ -1,6 +1,6 @@
 //! Forwards messages in the transaction that stores them, where the database can.
 //!
-//! It only saves work. What it leaves pending, or does not try, the [relay](super) forwards as usual.
+//! It only saves work. What it leaves pending, or does not try, the [forwarder](super) forwards as usual.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -27,7 +27,7 @@ pub struct DirectForward {
 }
 
 impl DirectForward {
-    /// Next to the relay that has these parts.
+    /// Next to the forwarder that has these parts.
     pub fn new(parts: ForwardParts) -> Arc<Self> {
         Arc::new(Self { parts, paused_until: Mutex::new(Instant::now()) })
     }
@@ -88,7 +88,7 @@ fn is_pushed(row: &NewInboxRow) -> bool {
     row.consumption == Consumption::Push && row.dead.is_none()
 }
 
-/// The row as the relay would read it.
+/// The row as the forwarder would read it.
 fn push_row(row: &NewInboxRow) -> PushRow {
     PushRow {
         id: row.id,

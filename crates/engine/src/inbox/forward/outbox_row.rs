@@ -48,7 +48,7 @@ pub fn topic(row: &PushRow, templates: &HashMap<String, Template>) -> Topic {
     }
 }
 
-/// The stored headers, then the four that only the relay sets (contract 8). Invalid ones count as none.
+/// The stored headers, then the four that only the forwarder sets (contract 8). Invalid ones count as none.
 pub fn forwarded_headers(row: &PushRow) -> String {
     let mut headers = headers::parse(&row.headers).unwrap_or_default();
     // Receivers trust the last two, which are only set for some messages.
