@@ -124,11 +124,15 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let has_own_names = outbox != "outbox" || inbox != "inbox" || is_mapped;
     if options.print {
         let statements = store.migration_statements(wanted).await?;
-        store.close().await;
         if has_own_names && statements.is_empty() && options.output == Output::Text {
+            // Its error has the statements for tables that are gone.
+            let checked = store.check().await;
+            store.close().await;
+            checked?;
             eprintln!("{OWN_TABLES_EXIST}");
             return Ok(());
         }
+        store.close().await;
         return print_statements(&loaded.relay, statements, options.output);
     }
     // Indexes on large tables are built while the tables are in use, which takes time.

@@ -255,6 +255,30 @@ mod doctor_examines_the_server {
         world.finish().await;
     }
 
+    /// Such tables have another counter, and no history of migrations.
+    #[tokio::test]
+    async fn rights_on_tables_with_own_names() {
+        let server = testkit::postgres().await;
+        let url = server.url_of(&server.fresh_database_name().await);
+        let world = World::with(Db::postgres(url.clone()).await, tempfile::tempdir().unwrap()).await;
+        let world = world.relay(json!({ "database": { "migrate": "Manual", "outboxTableName": "events" } }));
+        world.migrate().await;
+        let role = format!("examined_{}", uuid::Uuid::new_v4().simple());
+        let all_but_one = format!(
+            "CREATE ROLE {role} LOGIN PASSWORD 'w'; GRANT ALL ON ALL TABLES IN SCHEMA public TO {role};
+             GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO {role}; REVOKE ALL ON queuebox_pause FROM {role}"
+        );
+        world.db.execute(&all_but_one).await;
+        let (head, tail) = (url.find("://").unwrap() + 3, url.find('@').unwrap());
+        let world = world.env("DATABASE_URL", &format!("{}{role}:w{}", &url[..head], &url[tail..]));
+        let (_, findings) = examine(&world).await;
+        let fix = told(&findings, "rights").1;
+        world.db.execute(&fix[fix.find("GRANT").unwrap()..]).await;
+        assert_eq!(level(&examine(&world).await.1, "rights"), "ok");
+        world.db.execute(&format!("DROP OWNED BY {role}; DROP ROLE {role}")).await;
+        world.finish().await;
+    }
+
     #[tokio::test]
     async fn write_lock_of_sqlite() {
         let world = World::on(Kind::Sqlite).await;

@@ -102,6 +102,17 @@ async fn an_inbox_of_the_application_is_left_alone(kind: Kind) {
 
 on_every_database!(each_relay_of_a_schema_has_its_own_inbox, an_inbox_of_the_application_is_left_alone);
 
+#[tokio::test]
+async fn tables_that_are_gone_are_not_called_up_to_date_on_postgres() {
+    let world = with_outbox(World::on(Kind::Postgres).await, "events", "").await;
+    take_over(&world).await.unwrap();
+    assert_eq!(command(&world, &["migrate", "--print"]).await, Ok(String::new()));
+    world.db.execute("DROP TABLE queuebox_worker, queuebox_lane").await;
+    let refusal = command(&world, &["migrate", "--print"]).await.unwrap_err();
+    assert!(refusal.contains("CREATE TABLE") && refusal.contains("queuebox_worker"), "{refusal}");
+    world.finish().await;
+}
+
 async fn an_error_that_does_not_fit_prevents_no_retry(kind: Kind) {
     // The catalog shows the first limit, but not the second.
     for (column, length) in [("VARCHAR(255)", 200..256), ("TEXT CHECK (length(last_error) < 99)", 1..99)] {

@@ -134,6 +134,8 @@ impl PostgresStore {
         } else {
             let detail = format!("missing SELECT, INSERT, UPDATE or DELETE on {}", lacking.join(", "));
             let role = self.role().await?;
+            // A check finds the counter and the tables that there are. If it fails, another finding says why.
+            self.check().await.ok();
             let grants = self.grants(&role, Purpose::Worker);
             let fix = format!(
                 "run as the owner of the tables (\"queuebox migrate --print-grants {role}\" prints them): {};",
