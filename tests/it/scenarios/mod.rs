@@ -189,6 +189,8 @@ mod tools;
 #[cfg(feature = "all")]
 mod triggers;
 #[cfg(feature = "all")]
+mod unreadable_rows;
+#[cfg(feature = "all")]
 mod version_11;
 #[cfg(feature = "all")]
 mod versions;

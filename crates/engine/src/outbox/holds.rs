@@ -23,7 +23,7 @@ use queuebox_core::{
     routing::Router,
 };
 
-use super::{expiry::PAGE, routing::Routes};
+use super::{divided_read, expiry::PAGE, routing::Routes};
 
 /// A poll of the store, with the dead letters of its queues.
 pub async fn poll(store: &dyn Store, fence: &Fence, settles: &[Settle], read: &Read) -> Result<Polled, Fault> {
@@ -33,7 +33,7 @@ pub async fn poll(store: &dyn Store, fence: &Fence, settles: &[Settle], read: &R
         if writes_first { (store.poll(fence, settles, None).await?.lost, &[][..]) } else { (Vec::new(), settles) };
     let keys = || read.queues.iter().map(|queue| &*queue.key).collect();
     let before = dead_letters(store, keys()).await?;
-    let mut polled = store.poll(fence, settles, Some(read)).await?;
+    let mut polled = divided_read::poll(store, fence, settles, read).await?;
     polled.lost.append(&mut lost);
     polled.dead_letters = dead_letters(store, keys()).await?;
     polled.dead_letters.extend(before);

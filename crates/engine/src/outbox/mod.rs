@@ -5,6 +5,7 @@
 
 pub mod copies;
 pub mod dispatcher;
+mod divided_read;
 pub(crate) mod endpoints;
 pub(crate) mod evidence;
 pub(crate) mod expiry;

@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Dispatcher, Report};
 use crate::outbox::{
-    expiry, holds,
+    divided_read, expiry, holds,
     scheduler::{PollScope, Request, Statement},
 };
 
@@ -143,7 +143,8 @@ impl Dispatcher {
                     let _timer = poll_time.start_timer();
                     let polled = match read {
                         Some(read) if holds_keys => holds::poll(&*store, &fence, settles, read).await,
-                        read => store.poll(&fence, settles, read.as_ref()).await,
+                        Some(read) => divided_read::poll(&*store, &fence, settles, read).await,
+                        None => store.poll(&fence, settles, None).await,
                     };
                     async { demand_ended_claims(&*store, settles, polled?).await }.await
                 }
