@@ -34,6 +34,7 @@ use crate::{
     Readiness,
     answer::{Answer, Failure},
     audience::Audience,
+    budget::{Budget, in_turn},
     credentials::{AdminAuth, Credentials, revocation},
     pause::{Pausing, set_paused},
     replay::{self, Caller, Request, Verb},
@@ -75,10 +76,15 @@ pub(crate) struct Admin {
 }
 
 /// The routes below `/admin`.
-pub(crate) fn router(admin: Arc<Admin>, status: MethodRouter<Arc<Admin>>) -> Router {
+pub(crate) fn router(admin: Arc<Admin>, status: MethodRouter<Arc<Admin>>, budget: Budget) -> Router {
+    let turns = middleware::from_fn_with_state(budget, in_turn);
     let limit = DefaultBodyLimit::max(admin.max_payload_bytes);
     let mut router = Router::new()
-        .route("/replay", post(|shared, caller, body| act(shared, caller, body, Scope::Outbox, Verb::Replay)))
+        .route(
+            "/replay",
+            post(|shared, caller, body| act(shared, caller, body, Scope::Outbox, Verb::Replay))
+                .route_layer(turns.clone()),
+        )
         .route("/destinations/{name}/pause", post(|shared, caller, name, body| pause(shared, caller, name, body, true)))
         .route(
             "/destinations/{name}/resume",
@@ -86,19 +92,23 @@ pub(crate) fn router(admin: Arc<Admin>, status: MethodRouter<Arc<Admin>>) -> Rou
         )
         .route("/outbox/{id}/cancel", post(dead_letters::cancel))
         .route("/wait", post(operations::wait))
-        .route("/erase", post(operations::erase))
+        .route("/erase", post(operations::erase).route_layer(turns.clone()))
         .route("/fairness", get(fairness))
         .route("/status", status)
         .route("/tail", get(follow))
         .route("/transform/test", post(test_transform));
     for (name, table) in [("outbox", Scope::Outbox), ("inbox", Scope::Inbox)] {
         router = router
-            .route(&format!("/{name}"), get(move |shared, uri| list(shared, uri, table)))
+            .route(&format!("/{name}"), get(move |shared, uri| list(shared, uri, table)).route_layer(turns.clone()))
             .route(&format!("/{name}/{{id}}"), get(move |shared, uri, id| show(shared, uri, id, table)))
-            .route(&format!("/{name}/groups"), get(move |shared, uri| dead_letters::groups(shared, uri, table)))
+            .route(
+                &format!("/{name}/groups"),
+                get(move |shared, uri| dead_letters::groups(shared, uri, table)).route_layer(turns.clone()),
+            )
             .route(
                 &format!("/{name}/export"),
-                get(move |shared, caller, uri| dead_letters::export(shared, caller, uri, table)),
+                get(move |shared, caller, uri| dead_letters::export(shared, caller, uri, table))
+                    .route_layer(turns.clone()),
             )
             .route(
                 &format!("/{name}/{{id}}/correct"),
@@ -118,15 +128,18 @@ pub(crate) fn router(admin: Arc<Admin>, status: MethodRouter<Arc<Admin>>) -> Rou
             )
             .route(
                 &format!("/{name}/requeue"),
-                post(move |shared, caller, body| act(shared, caller, body, table, Verb::Replay)),
+                post(move |shared, caller, body| act(shared, caller, body, table, Verb::Replay))
+                    .route_layer(turns.clone()),
             )
             .route(
                 &format!("/{name}/cancel"),
-                post(move |shared, caller, body| act(shared, caller, body, table, Verb::Cancel)),
+                post(move |shared, caller, body| act(shared, caller, body, table, Verb::Cancel))
+                    .route_layer(turns.clone()),
             )
             .route(
                 &format!("/{name}/discard"),
-                post(move |shared, caller, body| act(shared, caller, body, table, Verb::Discard)),
+                post(move |shared, caller, body| act(shared, caller, body, table, Verb::Discard))
+                    .route_layer(turns.clone()),
             );
     }
     router

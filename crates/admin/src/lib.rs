@@ -19,6 +19,7 @@
 mod admin;
 mod answer;
 mod audience;
+mod budget;
 mod cause_log;
 mod causes;
 mod console;
@@ -174,10 +175,11 @@ pub fn router(parts: ManagementParts) -> Router {
     });
     let parts = Arc::new(parts);
     let database = Arc::new(DatabaseCheck::new(parts.schema.clone()));
+    let budget = budget::Budget::default();
     let mut router = watching(parts.clone(), database.clone());
     let whole_status = status_route(parts.clone(), database.clone(), audience);
     if !matches!(parts.console, ConsoleAccess::Off) {
-        router = router.merge(console::router(parts, stored, database));
+        router = router.merge(console::router(parts, stored, database, budget.clone()));
     } else {
         let why = "The console is off, because other machines can reach this port. To turn it on, set \
                    Relay.spec.admin.enabled to true, and name a secret in Relay.spec.admin.auth.bearer.tokenFrom";
@@ -190,7 +192,7 @@ pub fn router(parts: ManagementParts) -> Router {
                 "The admin API has no auth: anyone who reaches the management port may replay, discard and pause."
             );
         }
-        router = router.nest("/admin", admin::router(admin, whole_status));
+        router = router.nest("/admin", admin::router(admin, whole_status, budget));
     }
     router
         .fallback(|| async { Failure::not_found() })

@@ -70,7 +70,12 @@ use queuebox_pages::{files, protect};
 pub use self::access::{ConsoleAccess, LoginSecrets};
 use self::page::{HOME, Problem};
 pub use self::{log_outs::LogOuts, rates::Rates};
-use crate::{ManagementParts, audience::Audience, database_check::DatabaseCheck};
+use crate::{
+    ManagementParts,
+    audience::Audience,
+    budget::{Budget, in_turn},
+    database_check::DatabaseCheck,
+};
 
 /// The form of the login is small.
 const FORM_BYTES_MAX: usize = 64 * 1024;
@@ -116,7 +121,9 @@ pub(crate) fn router(
     parts: Arc<ManagementParts>,
     stored: Arc<dyn MessageHistory>,
     database: Arc<DatabaseCheck>,
+    budget: Budget,
 ) -> Router {
+    let turns = middleware::from_fn_with_state(budget, in_turn);
     let access = parts.console.clone();
     let console = Arc::new(Console { parts, stored, database, access });
     let changes = Router::new()
@@ -129,21 +136,21 @@ pub(crate) fn router(
         .route("/console/messages/{table}/{id}/cancel", get(edit::confirm_cancel).post(edit::cancel))
         .route("/console/messages/{table}/{id}/try-now", post(retrying::try_now))
         .route("/console/messages/{table}/{id}/give-up", get(retrying::confirm).post(retrying::give_up))
-        .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act))
+        .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act).route_layer(turns.clone()))
         .route("/console/dead-letters/{verb}/done", get(repair::result))
         .route("/console/destinations/{name}/{verb}", post(pause::act))
-        .route("/console/ticked", get(ticked::preview).post(ticked::act))
+        .route("/console/ticked", get(ticked::preview).post(ticked::act).route_layer(turns.clone()))
         .route("/console/endpoint", post(endpoint::try_now))
-        .route("/console/cancel", get(cancel::preview).post(cancel::act))
-        .route("/console/erase", get(erase::preview).post(erase::act))
+        .route("/console/cancel", get(cancel::preview).post(cancel::act).route_layer(turns.clone()))
+        .route("/console/erase", get(erase::preview).post(erase::act).route_layer(turns.clone()))
         .route_layer(middleware::from_fn(guard::for_admins));
     let pages = changes
         .route(HOME, get(overview::show))
-        .route("/console/messages", get(messages::show))
+        .route("/console/messages", get(messages::show).route_layer(turns.clone()))
         .route("/console/messages/{table}/{id}", get(message::show))
-        .route("/console/dead-letters", get(dead_letters::show))
-        .route(export::PATH, get(export::matching).post(export::shown))
-        .route("/console/endpoint", get(endpoint::show))
+        .route("/console/dead-letters", get(dead_letters::show).route_layer(turns.clone()))
+        .route(export::PATH, get(export::matching).post(export::shown).route_layer(turns.clone()))
+        .route("/console/endpoint", get(endpoint::show).route_layer(turns.clone()))
         .route("/console/live", get(live::show))
         .route("/console/live/events", get(live::events))
         .route("/console/logout", post(login::log_out))
