@@ -16,6 +16,7 @@ pub fn main(command: impl Future<Output = anyhow::Result<()>>) -> ExitCode {
     // With huge pages the allocator takes memory 2 MiB at a time, and a worker needs several times what it holds.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+    allow_all_open_files();
     // Several crates use TLS. Without a default provider the first handshake would panic.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     match tokio::runtime::Runtime::new() {
@@ -25,6 +26,15 @@ pub fn main(command: impl Future<Output = anyhow::Result<()>>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Raises the soft limit of open files to the hard one. The usual 1,024 are for programs that call `select`.
+fn allow_all_open_files() {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    // If the system refuses, idle connections stay within the old limit.
+    let _ = setrlimit(Resource::Nofile, limit);
 }
 
 /// Ends the command like a crash when one of its tasks has failed. Other workers then recover its lanes.

@@ -125,6 +125,8 @@ mod new_address;
 #[cfg(feature = "all")]
 mod new_workers;
 #[cfg(feature = "all")]
+mod open_files;
+#[cfg(feature = "all")]
 mod operation;
 #[cfg(feature = "all")]
 mod original_0_9;

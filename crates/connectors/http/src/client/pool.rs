@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -13,8 +13,9 @@ use http::HeaderMap;
 use http_body_util::Full;
 use hyper::client::conn::http1::SendRequest;
 use parking_lot::Mutex;
+use rustix::process::{Resource, getrlimit};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
+    sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
     time::Instant,
 };
 use tokio_util::task::AbortOnDropHandle;
@@ -26,6 +27,21 @@ use super::progress::Traffic;
 const IDLE_MAX: Duration = Duration::from_secs(45);
 /// Maximum age of a connection, so that new addresses of a receiver are found.
 const AGE_MAX: Duration = Duration::from_secs(300);
+
+/// Idle connections take memory too, so a process keeps no more than this, however many files it may open.
+const IN_PROCESS_MAX: u64 = 2_048;
+
+/// The idle connections of all Destinations. Three quarters of the open files are left for requests, webhooks and probes.
+static PLACES_IN_PROCESS: LazyLock<Semaphore> = LazyLock::new(|| {
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    Semaphore::new((files / 4).min(IN_PROCESS_MAX) as usize)
+});
+
+/// Counts an idle connection for its Destination, and for the process.
+struct Place {
+    _in_destination: OwnedSemaphorePermit,
+    _in_process: SemaphorePermit<'static>,
+}
 
 /// One open connection. Dropping it closes it at once.
 pub(super) struct Connection {
@@ -54,7 +70,7 @@ impl Connection {
 }
 
 pub(super) struct Pool {
-    idle: Mutex<Vec<(Connection, OwnedSemaphorePermit)>>,
+    idle: Mutex<Vec<(Connection, Place)>>,
     places: Arc<Semaphore>,
     closed: AtomicBool,
 }
@@ -100,9 +116,10 @@ impl Pool {
     fn push(&self, connection: Connection) {
         let mut idle = self.idle.lock();
         if !self.closed.load(Relaxed)
-            && let Ok(place) = self.places.clone().try_acquire_owned()
+            && let Ok(in_destination) = self.places.clone().try_acquire_owned()
+            && let Ok(in_process) = PLACES_IN_PROCESS.try_acquire()
         {
-            idle.push((connection, place));
+            idle.push((connection, Place { _in_destination: in_destination, _in_process: in_process }));
         }
     }
 
