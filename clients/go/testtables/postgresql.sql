@@ -29,7 +29,6 @@ CREATE TABLE IF NOT EXISTS outbox (
 ) WITH (fillfactor = 50);
 ALTER SEQUENCE outbox_sequence_seq OWNED BY outbox.sequence;
 CREATE INDEX IF NOT EXISTS idx_outbox_pending ON outbox (sequence) WHERE state = 'pending';
-CREATE INDEX IF NOT EXISTS idx_outbox_key ON outbox (key COLLATE "C", sequence, coalesce(hashtext(destination), -2147483648), coalesce(hashtext(destination), 2147483647)) WHERE state = 'pending';
 CREATE INDEX IF NOT EXISTS idx_outbox_later ON outbox (scheduled_at) WHERE state = 'pending' AND scheduled_at > created_at;
 CREATE INDEX IF NOT EXISTS idx_outbox_processing ON outbox (lease_expires_at) WHERE state = 'processing';
 CREATE INDEX IF NOT EXISTS idx_outbox_dead ON outbox (updated_at) WHERE state = 'dead';
@@ -68,4 +67,5 @@ CREATE INDEX IF NOT EXISTS idx_inbox_pull_busy ON inbox (source, aggregate_id, l
 CREATE INDEX IF NOT EXISTS idx_inbox_pull_expired ON inbox (source, lease_expires_at) WHERE consumption = 'pull' AND state = 'processing';
 CREATE INDEX IF NOT EXISTS idx_outbox_dead_key ON outbox (key COLLATE "C", sequence) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS idx_inbox_pull_aggregate ON inbox (source, hashtextextended(coalesce(aggregate_id, id::text), 0), scheduled_at, created_at, id) INCLUDE (aggregate_id) WHERE consumption = 'pull' AND state = 'pending';
-CREATE INDEX IF NOT EXISTS idx_inbox_pull_blocked ON inbox (source, aggregate_id, lease_expires_at) WHERE consumption = 'pull' AND state = 'dead' AND lease_expires_at IS NOT NULL
+CREATE INDEX IF NOT EXISTS idx_inbox_pull_blocked ON inbox (source, aggregate_id, lease_expires_at) WHERE consumption = 'pull' AND state = 'dead' AND lease_expires_at IS NOT NULL;
+CREATE INDEX IF NOT EXISTS idx_outbox_key ON outbox (key COLLATE "C", (CASE WHEN parent_id IS NOT NULL AND strpos(destination, '/') > 0 THEN hashtext(destination) | -2147483648 ELSE 0 END), sequence, coalesce(hashtext(destination), -2147483648), coalesce(hashtext(destination), 2147483647)) WHERE state = 'pending'

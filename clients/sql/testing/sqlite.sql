@@ -65,8 +65,8 @@ CREATE INDEX IF NOT EXISTS idx_inbox_state_created ON inbox (state, created_at);
 CREATE INDEX IF NOT EXISTS idx_inbox_pull_pending ON inbox (source, scheduled_at, created_at, id) WHERE consumption = 'pull' AND state = 'pending';
 CREATE INDEX IF NOT EXISTS idx_inbox_pull_busy ON inbox (source, aggregate_id, lease_expires_at) WHERE consumption = 'pull' AND state = 'processing';
 CREATE INDEX IF NOT EXISTS idx_inbox_pull_expired ON inbox (source, lease_expires_at) WHERE consumption = 'pull' AND state = 'processing';
-CREATE INDEX IF NOT EXISTS idx_outbox_key ON outbox (key, sequence, destination) WHERE state = 'pending';
 CREATE INDEX IF NOT EXISTS idx_inbox_dead_created ON inbox (state, created_at, id) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS idx_outbox_dead_key ON outbox (key, sequence) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS idx_inbox_pull_aggregate ON inbox (source, aggregate_id, scheduled_at, created_at, id) WHERE consumption = 'pull' AND state = 'pending';
-CREATE INDEX IF NOT EXISTS idx_inbox_pull_blocked ON inbox (source, aggregate_id, lease_expires_at) WHERE consumption = 'pull' AND state = 'dead' AND lease_expires_at IS NOT NULL
+CREATE INDEX IF NOT EXISTS idx_inbox_pull_blocked ON inbox (source, aggregate_id, lease_expires_at) WHERE consumption = 'pull' AND state = 'dead' AND lease_expires_at IS NOT NULL;
+CREATE INDEX IF NOT EXISTS idx_outbox_key ON outbox (key, (CASE WHEN parent_id IS NOT NULL AND instr(destination, '/') > 0 THEN destination ELSE '' END), sequence, destination) WHERE state = 'pending'

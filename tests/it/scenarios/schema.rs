@@ -97,7 +97,8 @@ async fn columns(db: &Db, table: &str) -> Vec<String> {
         Kind::Mysql => {
             db.rows(&format!(
                 "SELECT column_name AS name FROM information_schema.columns \
-                 WHERE table_schema = database() AND table_name = '{table}' AND column_name NOT IN ('later_at', 'dead_created_at')"
+                 WHERE table_schema = database() AND table_name = '{table}' \
+                   AND column_name NOT IN ('later_at', 'dead_created_at', 'endpoint_hash')"
             ))
             .await
         }
@@ -120,7 +121,7 @@ async fn every_column_has_another_name(kind: Kind) {
     if kind == Kind::Mysql {
         // MySQL renames no column that a check or a generated column uses.
         let drops = "ALTER TABLE outbox DROP CHECK ck_outbox_id, DROP CHECK ck_outbox_state, DROP CHECK outbox_chk_1; \
-                     ALTER TABLE outbox DROP COLUMN later_at, DROP COLUMN dead_created_at; \
+                     ALTER TABLE outbox DROP COLUMN later_at, DROP COLUMN dead_created_at, DROP COLUMN endpoint_hash; \
                      ALTER TABLE inbox DROP CHECK ck_inbox_state, DROP CHECK ck_inbox_consumption";
         world.db.execute(drops).await;
     }

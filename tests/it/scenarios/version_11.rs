@@ -171,7 +171,7 @@ mod version_11_works_unchanged {
         assert!(migrating.is_running(), "nothing was handled beside the migration");
         elder.commit().await;
         assert!(migrating.wait(PATIENCE).await.success(), "{}", migrating.output());
-        assert_eq!(world.db.count("SELECT max(version) AS n FROM queuebox_schema_history").await, 20);
+        assert_eq!(world.db.count("SELECT max(version) AS n FROM queuebox_schema_history").await, 21);
 
         clients.extend((0..2).map(|_| tokio::spawn(queue.clone().serve(Client::of(false)))));
         queue.handles(60).await;

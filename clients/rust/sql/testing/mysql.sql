@@ -25,7 +25,6 @@ CREATE TABLE IF NOT EXISTS outbox (
     PRIMARY KEY (sequence, id),
     CONSTRAINT uq_outbox_id UNIQUE (id),
     CONSTRAINT ck_outbox_state CHECK (state IN ('pending', 'processing', 'sent', 'dead')),
-    INDEX idx_outbox_key (`key`, state, sequence, id, destination, later_at, attempt, crashes),
     INDEX idx_outbox_later (later_at, id),
     INDEX idx_outbox_state_updated (state, updated_at),
     INDEX idx_outbox_parent (parent_id),
@@ -36,7 +35,9 @@ CREATE TABLE IF NOT EXISTS outbox (
     content_type VARCHAR(255),
     failed_attempts MEDIUMTEXT,
     CONSTRAINT ck_outbox_id CHECK (id REGEXP '^[0-9A-Fa-f]{8}(-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}$|^[0-9A-Fa-f]{32}$'),
-    first_due_at DATETIME(6)
+    first_due_at DATETIME(6),
+    endpoint_hash INT UNSIGNED AS ( CASE WHEN parent_id IS NOT NULL AND LOCATE('/', destination) > 0 THEN CRC32(CONVERT(destination USING utf8mb4)) ELSE 0 END) VIRTUAL /*!80023 INVISIBLE */,
+    INDEX idx_outbox_key (`key`, state, endpoint_hash, sequence, id, destination, later_at, attempt, crashes)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 /*M! COLLATE utf8mb4_nopad_bin */ /*!80000 COLLATE utf8mb4_0900_bin */;
 CREATE TABLE IF NOT EXISTS inbox (
     id CHAR(36) CHARACTER SET ascii COLLATE ascii_general_ci NOT NULL DEFAULT (UUID()) PRIMARY KEY,

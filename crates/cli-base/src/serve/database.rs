@@ -20,6 +20,7 @@ use queuebox_core::{
     },
     retry::Backoff,
     settings::BodyMode,
+    tables::ENDPOINT,
 };
 use tokio::time::Instant;
 
@@ -178,8 +179,9 @@ pub(super) async fn try_open(
         }
         let mut report = store.check().await?;
         let has_endpoints = relay.destinations.iter().any(|destination| destination.endpoints().is_some());
+        let awaits_endpoints = has_endpoints && report.version < ENDPOINT.since;
         if let Some(unfinished) =
-            migration.as_mut().filter(|_| has_endpoints || lacking_column(relay, store.as_ref()).is_some())
+            migration.as_mut().filter(|_| awaits_endpoints || lacking_column(relay, store.as_ref()).is_some())
         {
             unfinished.finish(|step| startup.report_step(step)).await?;
             report = store.check().await?;

@@ -3,11 +3,12 @@
 use std::collections::HashSet;
 
 use queuebox_core::{
-    LaneSet,
+    LaneSet, Uuid,
     message::{OutboxRow, Payload, State},
     ports::{
         Scope,
         outbox::{KeyQueue, Outcome, Read},
+        waiting::WaitingQuery,
     },
 };
 
@@ -127,6 +128,46 @@ pub async fn a_row_that_names_no_endpoint_is_in_the_queue_of_each<H: StoreHarnes
         let found: Vec<_> = polled.queues.iter().map(|queue| ids(queue)).collect();
         assert_eq!(found, expected.map(|(_, places)| front(places)), "at most {queue_limit}");
     }
+}
+
+/// A store may keep the copies for each endpoint apart from the other rows of their key.
+pub async fn the_copies_for_an_endpoint_take_their_places_among_other_rows<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let to = |destination: &str| Insert::key("k").with("destination", literal(destination));
+    let copy = |destination| to(destination).with("parent_id", literal(&Uuid::new_v4().to_string()));
+    let other_key = Insert::key("l").with("destination", literal("a/é"));
+    let rows = [
+        copy("a/2"),
+        copy("a/é"),
+        Insert::key("k"),
+        copy("a/é"),
+        to("a/é"),
+        copy("a"),
+        copy("b"),
+        copy("a/é"),
+        other_key,
+    ];
+    let all = w.insert_all(rows).await;
+    let expected: [(&str, &[usize]); 4] =
+        [("a/é", &[1, 2, 3, 4, 5, 7]), ("b", &[2, 6]), ("a/2", &[0, 2, 5]), ("a/3", &[2, 5])];
+    let asked = expected.map(|(name, _)| KeyQueue { key: "k".into(), destination: Some(name.into()) });
+    let front = |places: &[usize], limit| Vec::from_iter(places.iter().take(limit).map(|at| all[*at]));
+    for queue_limit in [1, 2, 3, 5, 100] {
+        let read = Read { queues: asked.to_vec(), queue_limit, ..queues([]) };
+        let polled = w.store.poll(&fence, &[], Some(&read)).await.unwrap();
+        let found: Vec<_> = polled.queues.iter().map(|queue| ids(queue)).collect();
+        assert_eq!(found, expected.map(|(_, places)| front(places, queue_limit as usize)), "at most {queue_limit}");
+    }
+    let waiting = async |query| Vec::from_iter(w.store.waiting_rows(query).await.unwrap().iter().map(|it| it.row.id));
+    for (name, places) in expected {
+        assert_eq!(
+            waiting(WaitingQuery::Queue { key: "k", destination: Some(name) }).await,
+            front(places, 100),
+            "{name}"
+        );
+    }
+    assert_eq!(waiting(WaitingQuery::Key("k")).await, all[..8]);
 }
 
 /// A lower sequence that commits late, or is replayed, is the front of its queue from then on.

@@ -79,7 +79,8 @@ pub struct KeyQueue {
     /// Never empty.
     pub key: Arc<str>,
     /// With fan-out each destination has its own order: only rows for this destination, and rows that are not routed yet (those
-    /// without a destination). `None` = all rows of the key.
+    /// without a destination). `None` = all rows of the key. A store may leave out the copies for endpoints then, because a
+    /// Relay with such queues has no endpoints to send them to.
     pub destination: Option<Arc<str>>,
 }
 
@@ -140,7 +141,8 @@ pub struct Read {
     pub queue_limit: u32,
     /// Rows of the queues with a higher `sequence` are of no use to the caller. A store may end each queue before them.
     pub queues_until: Option<i64>,
-    /// For each of the queues, a `sequence` below which it is known to have no rows. Empty if nothing is known.
+    /// For each of the queues, a `sequence` below which it is known to have no rows. Empty if nothing is known. For the queue
+    /// of an endpoint, this says nothing about the rows that name that endpoint.
     pub queues_from: Vec<i64>,
     /// Single rows to load: those without a key, and those that the condition of a route needs.
     pub rows: Vec<Uuid>,
@@ -261,8 +263,7 @@ pub struct Writers {
     pub open: Vec<String>,
     /// All other transactions have ended, or will insert rows with a higher `sequence`.
     pub highest: i64,
-    /// A name for the oldest snapshot that keeps dead rows in the indexes. Only a store that
-    /// [polls in one statement](Outbox::polls_in_one_statement) may report it.
+    /// A name for the oldest snapshot that keeps dead rows in the indexes.
     pub oldest_snapshot: Option<String>,
     /// An estimate of those rows.
     pub dead_rows: u64,
@@ -429,6 +430,7 @@ pub trait Outbox: Send + Sync + 'static {
     async fn ages(&self, ids: &[Uuid]) -> Result<Vec<(Uuid, i64)>, Fault>;
 
     /// `None` if the database does not tell them. `_after` is the highest `sequence` that the caller has seen.
+    /// Only a store that [polls in one statement](Self::polls_in_one_statement) may report them.
     async fn writers(&self, _after: i64) -> Result<Option<Writers>, Fault> {
         Ok(None)
     }

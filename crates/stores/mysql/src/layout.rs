@@ -41,6 +41,8 @@ pub struct Layout {
     pub has_indexes: bool,
     /// The outbox has the index of dead letters.
     pub has_dead_index: bool,
+    /// The index of keys has a range for each endpoint.
+    pub has_key_ranges: bool,
     /// There is a history; tables that were taken over have none.
     pub has_history: bool,
     /// `max_attempts` of forwarded rows; `None` = the column is left out.
@@ -48,6 +50,8 @@ pub struct Layout {
 }
 
 impl TableLayout for Layout {
+    const DIALECT: queuebox_sql::Dialect = queuebox_sql::Dialect::Mysql;
+
     fn expand(&self, template: &str) -> String {
         expand(template, &|name, argument| self.fragment(name, argument))
     }
@@ -58,6 +62,7 @@ impl TableLayout for Layout {
             (!self.header_columns.is_empty(), Condition::HeaderColumns),
             (self.deletes_sent, Condition::Delete),
             (self.has_indexes, Condition::Indexes),
+            (self.has_key_ranges, Condition::KeyRanges),
             (self.forwarded_attempts.is_some(), Condition::Attempts),
             (self.is_mariadb, Condition::Mariadb),
         ]

@@ -35,7 +35,7 @@ type Statement = (&'static str, &'static str, &'static str, Arc<str>, Args);
 impl MysqlStore {
     fn hot_statements(&self) -> Result<[Statement; 5], Error> {
         let from_the_start = || Args::new().bind(0_i64).bind(0_i64).uuid(Uuid::nil()).bind(u64::MAX).bind(500_u64);
-        let key = Args::new().bind(r#"[["0", null]]"#);
+        let key = Args::new().bind(r#"[["0", null, null, "", 0]]"#);
         let id = Args::new().bind(0_u64).bind(id_list([Uuid::nil()])?);
         let waiting = Args::new().bind(u64::MAX).bind("[]").bind(500_u64);
         Ok([

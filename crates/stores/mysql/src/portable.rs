@@ -68,6 +68,9 @@ impl Portable for MysqlStore {
         ("through", "\n FORCE INDEX ({1}) --if indexes\n"),
         ("of_key", "o.{o.key} = {as_key {?}}"),
         ("key_order", "\n o.{o.key}, o.{o.state}, --unless mariadb\n o.{o.sequence}"),
+        ("in_shared_range", "o.endpoint_hash = 0"),
+        ("in_own_range", "o.endpoint_hash = CRC32({?}) AND o.endpoint_hash > 0"),
+        ("in_endpoint_range", "o.endpoint_hash > 0"),
         ("as_time", "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {1})"),
         ("only_member", r#"JSON_MERGE_PATCH('{}', JSON_OBJECT('{2}', JSON_UNQUOTE(JSON_EXTRACT({1}, '$."{2}"'))))"#),
         ("page", "LIMIT {1}, {2}"),
@@ -95,6 +98,10 @@ impl Portable for MysqlStore {
 
     fn deletes_sent(&self) -> bool {
         self.config.on_sent_delete
+    }
+
+    fn has_key_ranges(&self) -> bool {
+        self.tables.get().layout.has_key_ranges
     }
 
     async fn change(&self, statement: Statement) -> Result<(), Fault> {

@@ -47,6 +47,8 @@ pub struct Layout {
 }
 
 impl TableLayout for Layout {
+    const DIALECT: queuebox_sql::Dialect = queuebox_sql::Dialect::Postgres;
+
     fn expand(&self, template: &str) -> String {
         expand(template, &|name, argument| self.fragment(name, argument))
     }

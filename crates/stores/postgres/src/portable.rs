@@ -68,8 +68,11 @@ impl Portable for PostgresStore {
         ("as_number", "{1}::bigint"),
         ("as_int", "{1}::integer"),
         ("through", ""),
-        // As in a poll, the key is a range and named in the order, so that old statistics lead to no other index.
-        ("of_key", r#"o.{o.key}::text COLLATE "C" >= {?} AND o.{o.key}::text COLLATE "C" <= {?}"#),
+        // As in a poll, the key is in an array and named in the order, so that old statistics lead to no other index.
+        ("of_key", r#"o.{o.key}::text COLLATE "C" = ANY (ARRAY[{?}::text])"#),
+        ("in_shared_range", "{range} = 0"),
+        ("in_own_range", "{range} = {range_of {?}}"),
+        ("in_endpoint_range", "{range} < 0"),
         ("key_order", r#"o.{o.key}::text COLLATE "C", o.{o.sequence}"#),
         ("as_time", "{1}"),
         ("only_member", "jsonb_strip_nulls(jsonb_build_object('{2}', {1}::jsonb ->> '{2}'))"),
@@ -92,6 +95,10 @@ impl Portable for PostgresStore {
 
     fn deletes_sent(&self) -> bool {
         self.config.on_sent_delete
+    }
+
+    fn has_key_ranges(&self) -> bool {
+        true
     }
 
     async fn change(&self, statement: Statement) -> Result<(), Fault> {

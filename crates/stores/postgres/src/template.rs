@@ -19,6 +19,8 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("outbox_rows", inbox::OUTBOX_ROWS),
     ("pending", read::PENDING),
     ("queue", read::QUEUE),
+    ("range", read::RANGE),
+    ("range_of", read::RANGE_OF),
     ("received", inbox::RECEIVED),
     ("store", inbox::STORE),
     ("stored_size", read::STORED_SIZE),

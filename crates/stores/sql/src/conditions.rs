@@ -26,6 +26,8 @@ pub enum Condition {
     Identity,
     /// The tables have the indexes that statements name.
     Indexes,
+    /// The index of keys has [a range for each endpoint](crate::key_ranges).
+    KeyRanges,
     /// The statement writes, so it locks the row of its worker.
     Locks,
     /// The key column takes different texts for equal.
@@ -77,6 +79,7 @@ impl FromStr for Condition {
             "header_columns" => Self::HeaderColumns,
             "identity" => Self::Identity,
             "indexes" => Self::Indexes,
+            "key_ranges" => Self::KeyRanges,
             "locks" => Self::Locks,
             "loose_key" => Self::LooseKey,
             "mariadb" => Self::Mariadb,

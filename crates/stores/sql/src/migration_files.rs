@@ -27,6 +27,7 @@ macro_rules! steps {
             $crate::migration!("0018", "expiry_and_health", 14),
             $crate::migration!("0019", "failure_times", 14),
             $crate::migration!("0020", "notices", 14),
+            $crate::migration!("0021", "endpoint_ranges", 14),
         ]
     };
 }

@@ -16,6 +16,8 @@
 //! - `{as_json X}` and `{from_hex X}`: a text as the value of a JSON column, and the bytes that its digits stand for.
 //! - `{as_int X}`: a value for [`Cells::int`].
 //! - `{of_key}` and `{key_order}`: the condition and the order that lead to the index of keys. Each parameter is the key.
+//! - `{in_shared_range}`, `{in_own_range}` and `{in_endpoint_range}`: a row is in one of the [ranges](crate::key_ranges) of that
+//!   index. The parameter of the second is the `destination` of an endpoint, and the third stands for those of all endpoints.
 //! - `{only_member COLUMN | NAME}`: a JSON object with nothing but that member of the column, if it has it.
 //! - `{page SKIP | N}`, behind an order: `N` rows after the first `SKIP`.
 //! - `{address T}`: a text by which a row of the table `o` or `i` is found again. `{outbox_rows}` and `{inbox_rows}`: that
@@ -67,6 +69,11 @@ pub trait Portable: Sync {
 
     /// `onSent: Delete`.
     fn deletes_sent(&self) -> bool;
+
+    /// Whether searches in the index of keys name a [range](crate::key_ranges).
+    fn has_key_ranges(&self) -> bool {
+        false
+    }
 
     /// Runs a statement that changes rows.
     fn change(&self, statement: Statement) -> impl Future<Output = Result<(), Fault>> + Send;

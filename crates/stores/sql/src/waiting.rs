@@ -7,13 +7,13 @@ use queuebox_core::{
     message::State,
     ports::{
         Scope,
-        endpoints::Recipient,
+        endpoints::{Recipient, endpoint_of},
         waiting::{ROWS_MAX, WaitingQuery, WaitingRow},
     },
 };
 
 use crate::{
-    history::{INBOX_ROW, OUTBOX_ROW},
+    history::row_columns,
     portable::{Decoder, Portable, Statement, Value},
     rows::{Cells, history_row},
     template::fill,
@@ -48,18 +48,33 @@ const UNDELIVERED: [State; 3] = [State::Dead, State::Processing, State::Pending]
 /// # Errors
 /// The database failed.
 pub async fn read<P: Portable>(store: &P, query: WaitingQuery<'_>) -> Result<Vec<WaitingRow>, Fault> {
-    let statements = match query {
-        WaitingQuery::Ids(table, ids) => Vec::from_iter(by_ids::<P>(table, ids)),
-        WaitingQuery::Newest => vec![Statement::new::<P>(&filled(NEWEST), [])],
-        WaitingQuery::Queue { key, destination } => {
-            [State::Processing, State::Pending].map(|state| of_queue::<P>(key, destination, state)).into()
-        }
-        WaitingQuery::Key(key) => UNDELIVERED.map(|state| in_key_order::<P>(of_key::<P>(key, state))).into(),
-        WaitingQuery::Aggregate { source, id } => UNDELIVERED.map(|state| of_aggregate::<P>(source, id, state)).into(),
-    };
     let mut rows = Vec::new();
-    for statement in statements {
-        rows.extend(store.rows(Rows, statement).await?);
+    match query {
+        WaitingQuery::Ids(table, ids) => {
+            if let Some(statement) = by_ids::<P>(table, ids) {
+                rows = store.rows(Rows, statement).await?;
+            }
+        }
+        WaitingQuery::Newest => rows = store.rows(Rows, Statement::new::<P>(&filled::<P>(NEWEST), [])).await?,
+        WaitingQuery::Queue { key, destination } => {
+            let copies = match destination {
+                Some(column) => endpoint_of(destination).map(|_| Range::Own(column)),
+                None => Some(Range::AllEndpoints),
+            };
+            for state in [State::Processing, State::Pending] {
+                rows.extend(in_key_order(store, state, copies, || of_queue::<P>(key, destination, state)).await?);
+            }
+        }
+        WaitingQuery::Key(key) => {
+            for state in UNDELIVERED {
+                rows.extend(in_key_order(store, state, Some(Range::AllEndpoints), || of_key::<P>(key, state)).await?);
+            }
+        }
+        WaitingQuery::Aggregate { source, id } => {
+            for state in UNDELIVERED {
+                rows.extend(store.rows(Rows, of_aggregate::<P>(source, id, state)).await?);
+            }
+        }
     }
     if let WaitingQuery::Queue { key, .. } | WaitingQuery::Key(key) = query {
         // The column of an application may take different keys for equal.
@@ -68,12 +83,12 @@ pub async fn read<P: Portable>(store: &P, query: WaitingQuery<'_>) -> Result<Vec
     Ok(rows)
 }
 
-fn filled(template: &str) -> String {
+fn filled<P: Portable>(template: &str) -> String {
     let parts = [
         ("outbox_rows", OUTBOX),
         ("inbox_rows", INBOX),
-        ("outbox_row", OUTBOX_ROW),
-        ("inbox_row", INBOX_ROW),
+        ("outbox_row", &row_columns::<P>(Scope::Outbox, ROWS_MAX as u32)),
+        ("inbox_row", &row_columns::<P>(Scope::Inbox, ROWS_MAX as u32)),
         ("max", &ROWS_MAX.to_string()),
     ];
     fill(template, &parts)
@@ -84,12 +99,12 @@ fn by_ids<P: Portable>(table: Scope, ids: &[Uuid]) -> Option<Statement> {
         Scope::Outbox => "{outbox_rows} {unlocked} WHERE o.{o.id}",
         Scope::Inbox => "{inbox_rows} {unlocked} WHERE i.{i.id}",
     };
-    (!ids.is_empty()).then(|| Statement::by_ids::<P>(&filled(template), [], ids))
+    (!ids.is_empty()).then(|| Statement::by_ids::<P>(&filled::<P>(template), [], ids))
 }
 
 fn of_key<P: Portable>(key: &str, state: State) -> Statement {
     let index = if state == State::Pending { "{through idx_outbox_key}" } else { "{unlocked}" };
-    let template = fill(&filled(OF_KEY), &[("index", index), ("state", state.as_str())]);
+    let template = fill(&filled::<P>(OF_KEY), &[("index", index), ("state", state.as_str())]);
     Statement::new::<P>(&template, repeat(Value::from(key)))
 }
 
@@ -99,16 +114,47 @@ fn of_queue<P: Portable>(key: &str, destination: Option<&str>, state: State) -> 
     if let Some(column) = destination {
         statement.push::<P>(HAS_DESTINATION, [column, Recipient::parse(column).name].map(Value::from));
     }
-    in_key_order::<P>(statement)
-}
-
-fn in_key_order<P: Portable>(mut statement: Statement) -> Statement {
-    statement.push::<P>(&filled(" ORDER BY {key_order} {limit {max}}"), []);
     statement
 }
 
+/// The part of a key's rows that one search in the index of keys covers.
+#[derive(Clone, Copy)]
+enum Range<'a> {
+    Whole,
+    Shared,
+    /// The copies with this `destination`.
+    Own(&'a str),
+    AllEndpoints,
+}
+
+/// Returns the first rows in `state` that `selection` selects. `copies` says which copies for endpoints can be among them.
+async fn in_key_order<P: Portable>(
+    store: &P,
+    state: State,
+    copies: Option<Range<'_>>,
+    selection: impl Fn() -> Statement,
+) -> Result<Vec<WaitingRow>, Fault> {
+    let has_ranges = state == State::Pending && store.has_key_ranges();
+    let ranges = if has_ranges { [Some(Range::Shared), copies] } else { [Some(Range::Whole), None] };
+    let mut rows = Vec::new();
+    for range in ranges.into_iter().flatten() {
+        let mut statement = selection();
+        match range {
+            Range::Whole => {}
+            Range::Shared => statement.push::<P>(" AND {in_shared_range}", []),
+            Range::Own(destination) => statement.push::<P>(" AND {in_own_range}", [destination.into()]),
+            Range::AllEndpoints => statement.push::<P>(" AND {in_endpoint_range}", []),
+        }
+        statement.push::<P>(&filled::<P>(" ORDER BY {key_order} {limit {max}}"), []);
+        rows.extend(store.rows(Rows, statement).await?);
+    }
+    rows.sort_by_key(|it| it.row.sequence);
+    rows.truncate(ROWS_MAX);
+    Ok(rows)
+}
+
 fn of_aggregate<P: Portable>(source: &str, id: &str, state: State) -> Statement {
-    Statement::new::<P>(&fill(&filled(OF_AGGREGATE), &[("state", state.as_str())]), [source, id].map(Value::from))
+    Statement::new::<P>(&fill(&filled::<P>(OF_AGGREGATE), &[("state", state.as_str())]), [source, id].map(Value::from))
 }
 
 struct Rows;

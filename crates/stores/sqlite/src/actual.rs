@@ -1,11 +1,19 @@
 //! Reads which tables, columns and indexes a file has.
 
-use std::{collections::BTreeMap, ops::Deref};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Deref,
+};
 
 use queuebox_sql::{
     Dialect, Names,
     schema::Tables,
-    tables::{self, INBOX, Index, OUTBOX, Table, Unique, changes::Inspection, inbox::IDENTITY, outbox::UNIQUE_ID},
+    tables::{
+        self, INBOX, Index, OUTBOX, Table, Unique,
+        changes::Inspection,
+        inbox::IDENTITY,
+        outbox::{KEY, UNIQUE_ID},
+    },
 };
 use sqlx::SqliteConnection;
 
@@ -34,6 +42,8 @@ pub(crate) struct ActualSchema {
     tables: Tables<()>,
     /// The columns of each unique index, by table and by the name of the index.
     unique_indexes: BTreeMap<(&'static str, String), Vec<IndexedColumn>>,
+    /// The names of the indexes that have an expression.
+    with_expression: BTreeSet<String>,
 }
 
 impl Deref for ActualSchema {
@@ -53,14 +63,23 @@ impl Inspection for ActualSchema {
         &self.tables
     }
 
-    /// A file has each name of an index once, so migrations and takeovers name an index after its table.
     fn has_index(&self, names: &Names, table: &Table, index: &Index) -> bool {
-        let known = [index.name, &names.with_own_indexes(index.name), &names.after_table(table, index.name)];
-        known.into_iter().any(|name| self.has_index_named(table.key, name))
+        self.name_of(names, table, index).is_some()
     }
 }
 
 impl ActualSchema {
+    /// A file has each name of an index once, so migrations and takeovers name an index after its table.
+    pub fn name_of(&self, names: &Names, table: &Table, index: &Index) -> Option<String> {
+        let known = [index.name.to_owned(), names.with_own_indexes(index.name), names.after_table(table, index.name)];
+        known.into_iter().find(|name| self.has_index_named(table.key, name))
+    }
+
+    /// Whether the index of keys has a range for each endpoint.
+    pub fn has_key_ranges(&self, names: &Names) -> bool {
+        self.name_of(names, &OUTBOX, &KEY).is_some_and(|name| self.with_expression.contains(&name))
+    }
+
     async fn read_table(
         &mut self,
         connection: &mut SqliteConnection,
@@ -78,6 +97,9 @@ impl ActualSchema {
             sqlx::query_as(INDEXES).bind(name).fetch_all(connection).await?;
         for (index, column, collation, is_unique) in parts {
             self.tables.add_index_part(table, &index, column.as_deref().filter(|_| is_unique));
+            if column.is_none() {
+                self.with_expression.insert(index.clone());
+            }
             if is_unique {
                 let column = IndexedColumn { name: column.unwrap_or_default(), collation };
                 self.unique_indexes.entry((table, index)).or_default().push(column);

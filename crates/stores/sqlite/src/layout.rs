@@ -21,11 +21,15 @@ pub struct Layout {
     pub header_columns: Vec<HeaderColumn>,
     /// The index that the reads of push rows name, if the inbox has it.
     pub push_index: Option<String>,
+    /// The index of keys has a range for each endpoint.
+    pub has_key_ranges: bool,
     /// `max_attempts` of forwarded rows; `None` = the column is left out.
     pub forwarded_attempts: Option<i32>,
 }
 
 impl TableLayout for Layout {
+    const DIALECT: queuebox_sql::Dialect = queuebox_sql::Dialect::Sqlite;
+
     fn expand(&self, template: &str) -> String {
         expand(template, &|name, argument| match name {
             "header_columns" => Some(members(&self.header_columns, |it| format!("CAST({} AS TEXT)", it.value()))),
@@ -43,6 +47,7 @@ impl TableLayout for Layout {
         vec![
             (!self.header_columns.is_empty(), Condition::HeaderColumns),
             (self.push_index.is_some(), Condition::PushIndex),
+            (self.has_key_ranges, Condition::KeyRanges),
             (self.forwarded_attempts.is_some(), Condition::Attempts),
         ]
     }

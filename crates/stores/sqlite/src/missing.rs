@@ -4,10 +4,12 @@ use std::ops::RangeInclusive;
 
 use queuebox_core::{Fault, FaultCode};
 use queuebox_sql::{
-    Dialect, Migration, Quote,
+    Dialect, Migration, Quote, key_ranges,
+    schema::Note,
     tables::{
-        self, Index, Role, Table,
+        self, Index, OUTBOX, Role, Table,
         changes::{Change, compare},
+        outbox::KEY,
     },
 };
 
@@ -15,8 +17,9 @@ use crate::{CATALOG, SqliteStore, actual::ActualSchema};
 
 /// The statements of the migrations that create each table with its indexes: the table, the version of the file, and the places
 /// in the file. They have checks and computed defaults, which the list lacks because SQLite cannot add those to a table.
-const CREATIONS: [(&str, u32, RangeInclusive<usize>); 7] = [
+const CREATIONS: [(&str, u32, RangeInclusive<usize>); 8] = [
     ("outbox", 14, 0..=7),
+    ("outbox", 21, 0..=1),
     ("inbox", 14, 8..=14),
     ("inbox", 15, 4..=4),
     ("inbox", 17, 0..=1),
@@ -59,8 +62,10 @@ impl SqliteStore {
         }
         let parts: Vec<String> = changes.iter().map(|change| self.describe(*change)).collect();
         let statements: Vec<String> = changes.iter().flat_map(|change| self.statements(*change)).collect();
+        let is_upgrade = |change: &Change| matches!(change, Change::AddColumn(table, column) if column.since > table.since && !table.holds_messages());
+        let place = if changes.iter().all(is_upgrade) { "" } else { " on an empty database" };
         let detail = format!(
-            "the database lacks: {}. Run \"queuebox migrate\" on an empty database, or these statements:\n{};",
+            "the database lacks: {}. Run \"queuebox migrate\"{place}, or these statements:\n{};",
             parts.join(", "),
             statements.join(";\n")
         );
@@ -131,6 +136,13 @@ impl SqliteStore {
         let definition = index.definition(Dialect::Sqlite, CATALOG.newest())?;
         let name = self.names().after_table(table, index.name);
         Some(format!("CREATE INDEX IF NOT EXISTS {name} ON {{{}}} {definition}", table.key))
+    }
+
+    /// Returns the note on an index of keys that has no range for each endpoint.
+    pub(crate) fn note_on_earlier_key_index(&self, actual: &ActualSchema) -> Option<Note> {
+        let name = actual.name_of(self.names(), &OUTBOX, &KEY).filter(|_| !actual.has_key_ranges(self.names()))?;
+        let creation = self.statements(Change::AddIndex(&OUTBOX, &KEY)).concat();
+        Some((key_ranges::LACK.to_owned(), Some(format!("replace it with:\nDROP INDEX {name};\n{creation};"))))
     }
 
     /// Returns the statements for the indexes among `changes`. Those of each table are in the order of their names.

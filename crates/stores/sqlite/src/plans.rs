@@ -26,7 +26,7 @@ async fn every_hot_statement_uses_its_index() {
     let by_range = "INTEGER PRIMARY KEY (rowid>? AND rowid<?)";
     let statements = [
         (read::SCAN, "INDEX idx_outbox_pending (sequence>?)"),
-        (read::LOADED, "INDEX idx_outbox_key (key=? AND sequence<?)"),
+        (read::LOADED, "INDEX idx_outbox_key (key=? AND <expr>=? AND sequence<?)"),
         (read::LOADED, by_id),
         (read::DUE, "INDEX idx_outbox_later (scheduled_at>?"),
         (read::NEXT_DUE, "INDEX idx_outbox_later (scheduled_at>?)"),
@@ -65,7 +65,7 @@ async fn every_hot_statement_uses_its_index() {
         (inbox::STORED, "INDEX uq_inbox_source_idempotency (source=? AND idempotency_key=?)"),
     ];
     for (template, index) in statements {
-        let sql = store.render(&format!("EXPLAIN QUERY PLAN {template}"), &[queuebox_sql::Condition::PushIndex]);
+        let sql = store.render(&format!("EXPLAIN QUERY PLAN {template}"), &[]);
         let sql = queuebox_sql::statement(sql);
         let rows = sqlx::query(sql).fetch_all(session.connection()).await.unwrap();
         let plan: Vec<String> = rows.iter().map(|row| row.get(3)).collect();

@@ -66,6 +66,9 @@ impl Portable for SqliteStore {
         ("through", ""),
         ("of_key", "o.{o.key} = {?}"),
         ("key_order", "o.{o.sequence}"),
+        ("in_shared_range", "{range} = ''"),
+        ("in_own_range", "{range} = {?}"),
+        ("in_endpoint_range", "{range} > ''"),
         ("as_time", "{1}"),
         (
             "only_member",
@@ -92,6 +95,10 @@ impl Portable for SqliteStore {
 
     fn deletes_sent(&self) -> bool {
         self.inner.config.on_sent == OnSent::Delete
+    }
+
+    fn has_key_ranges(&self) -> bool {
+        self.inner.tables.get().layout.has_key_ranges
     }
 
     async fn change(&self, statement: Statement) -> Result<(), Fault> {

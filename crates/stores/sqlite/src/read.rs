@@ -7,22 +7,28 @@ use queuebox_core::{
 };
 use queuebox_sql::{
     columns::ATTRIBUTES,
+    key_ranges,
+    portable::Portable as _,
     rows::Content,
     unreadable::{Broken, Flaw, Text, clamped, hyphenated, lossy},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 use sqlx::{Row as _, sqlite::SqliteRow};
 
 use crate::{SqliteStore, classify, lanes::LANE, row_reader::RowReader, session::Session, ticks};
 
-pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.parent_id}, o.{o.attempt}, o.{o.crashes},
+pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {cut o.{o.topic}}, {cut o.{o.key}}, {cut o.{o.destination}}, o.{o.parent_id}, o.{o.attempt}, o.{o.crashes},
          {due_at o}, o.rowid, {due_at o} > o.{o.created_at}";
 
 /// Pending rows without those that the same call has written; `?1` is a list of ids.
 pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND o.{o.id} NOT IN (SELECT value FROM json_each(?1))";
 
-/// Key queues (`?2`, a list of `[key, destination, destination of the endpoint]`, at most `?3` rows of each) and behind them
-/// single rows (`?4`, a list of ids). Each queue is sought through `(key, sequence, destination)` where pending and stops at its
+/// The name of a row's [range](key_ranges), word for word as in the index of keys.
+pub(crate) const RANGE: &str =
+    "(CASE WHEN o.{o.parent_id} IS NOT NULL AND instr(o.{o.destination}, '/') > 0 THEN o.{o.destination} ELSE '' END)";
+
+/// Key queues (`?2`, a list of [searches](key_ranges::Search::to_json), at most `?3` rows of each) and behind them
+/// single rows (`?4`, a list of ids). Each search goes through the index of keys and stops at its
 /// limit, so that a hot key costs what it returns. Rows of other destinations are skipped in the index.
 ///
 /// The rows are picked first, by an index and a limit, and only then numbered and summed. `octet_length` of a plain column is read from
@@ -31,11 +37,12 @@ pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND o.{o.id} NOT IN (S
 ///
 /// The result has no order, because SQLite would make four more copies of a payload to sort it.
 pub(crate) const LOADED: &str = "WITH picked AS (
-    SELECT k.key AS place, o.rowid AS r, o.{o.sequence} AS a, o.{o.id} AS b, coalesce(octet_length({payload_bytes o}), octet_length({payload_text o})) AS size,
+    SELECT k.value ->> 4 AS place, o.rowid AS r, o.{o.sequence} AS a, o.{o.id} AS b, coalesce(octet_length({payload_bytes o}), octet_length({payload_text o})) AS size,
            min(coalesce(octet_length(o.{o.headers}), 0), 1048576) AS more
       FROM json_each(?2) AS k CROSS JOIN {outbox} AS o WHERE o.rowid IN (
         SELECT o.rowid FROM {outbox} AS o
          WHERE {pending} AND o.{o.key} = k.value ->> 0 AND o.{o.sequence} <= ?8
+           AND {range} = k.value ->> 3 --if key_ranges
            AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR {due_at o} <= MAX(o.{o.created_at}, ?5))
            AND (k.value ->> 1 IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = k.value ->> 1
                 OR o.{o.destination} = k.value ->> 2)
@@ -50,8 +57,8 @@ summed AS (
              - more - CASE WHEN size <= ?6 THEN size ELSE 0 END AS before,
            COUNT(*) OVER () AS found
       FROM picked)
-SELECT {found}, s.place, s.found, o.{o.max_attempts}, o.{o.created_at}, {attributes o.{o.*}},
-       CASE WHEN octet_length(o.{o.headers}) > 1048576 THEN 'too large' ELSE o.{o.headers} END, o.{o.trace_parent}, {payload_format o}, s.size,
+SELECT {found}, s.place, s.found, o.{o.max_attempts}, o.{o.created_at}, {attributes {cut o.{o.*}}},
+       {bounded_headers o.{o.headers}}, {cut o.{o.trace_parent}}, {payload_format o}, s.size,
        CASE WHEN s.size > ?6 THEN NULL ELSE coalesce({payload_bytes o}, {payload_text o}) END
        , json_object({header_columns}) --if header_columns
   FROM summed AS s CROSS JOIN {outbox} AS o ON o.rowid = s.r
@@ -203,13 +210,10 @@ impl SqliteStore {
         polled: &mut Polled,
         unreadable: &mut Vec<Unreadable>,
     ) -> Result<(), Fault> {
-        let queues = read
-            .queues
-            .iter()
-            .map(|queue| json!([&*queue.key, queue.destination.as_deref(), queue.destination_of_endpoint()]));
+        let searches = key_ranges::searches(&read.queues, self.has_key_ranges());
         let query = sqlx::query(self.sql(LOADED))
             .bind(written.to_owned())
-            .bind(Value::from_iter(queues).to_string())
+            .bind(Value::from_iter(searches.map(|search| search.to_json())).to_string())
             .bind(i64::from(read.queue_limit))
             .bind(id_list(read.rows.iter().copied()))
             .bind(session.now.clone())
@@ -236,6 +240,9 @@ impl SqliteStore {
                     unreadable.push(Unreadable::of(row, reason)?);
                 }
             }
+        }
+        for queue in &mut polled.queues {
+            queue.truncate(read.queue_limit as usize);
         }
         Ok(())
     }

@@ -102,8 +102,14 @@ impl SqliteStore {
     }
 
     /// What workers run with, but users should know of, each with what fixes it.
-    async fn notes(&self, connection: &mut SqliteConnection, version: u32) -> Result<Vec<Note>, sqlx::Error> {
-        let mut notes = Vec::from_iter(CATALOG.pending_note(version, self.names()));
+    async fn notes(
+        &self,
+        connection: &mut SqliteConnection,
+        actual: &ActualSchema,
+        version: u32,
+    ) -> Result<Vec<Note>, sqlx::Error> {
+        let pending = CATALOG.pending_note(version, self.names());
+        let mut notes = Vec::from_iter(pending.or_else(|| self.note_on_earlier_key_index(actual)));
         notes.extend(self.adaptations(&self.outbox_columns(&mut *connection).await?).notes());
         if let Some(default) = self.attempts_default(connection).await? {
             notes.push((
@@ -221,7 +227,7 @@ impl Schema for SqliteStore {
         let push_index = self.push_index(session.connection()).await.map_err(|error| classify(&error))?;
         let attempts_default = self.attempts_default(session.connection()).await.map_err(|error| classify(&error))?;
         let version = recorded.max(CATALOG.base());
-        let more = self.notes(session.connection(), version).await.map_err(|error| classify(&error))?;
+        let more = self.notes(session.connection(), &actual, version).await.map_err(|error| classify(&error))?;
         session.commit().await?;
         self.demand_types(&outbox)?;
         self.demand_complete(&actual).map_err(|fault| self.with_hint(&outbox, fault))?;
@@ -230,6 +236,7 @@ impl Schema for SqliteStore {
                 crate::takeover::type_of(&outbox, name)
             }),
             push_index,
+            has_key_ranges: actual.has_key_ranges(self.names()),
             forwarded_attempts: self.inner.config.forwarded_attempts.value(attempts_default.is_some()),
         };
         check.finish(
@@ -319,7 +326,10 @@ impl Schema for SqliteStore {
         });
         let mut session = self.read(None).await?;
         if let Some(version) = version {
-            for (detail, fix) in self.notes(session.connection(), version).await.map_err(|error| classify(&error))? {
+            let actual = self.read_schema(session.connection()).await.map_err(|error| classify(&error))?;
+            for (detail, fix) in
+                self.notes(session.connection(), &actual, version).await.map_err(|error| classify(&error))?
+            {
                 findings.push(finding("features", Level::Warning, detail, fix.as_deref()));
             }
             findings.push(self.examine_plans(session.connection()).await.map_err(|error| classify(&error))?);

@@ -10,6 +10,7 @@ pub(crate) const FRAGMENTS: &[(&str, &str)] = &[
     ("as_read", outbox::AS_READ),
     ("found", read::FOUND),
     ("pending", read::PENDING),
+    ("range", read::RANGE),
     ("unclaimed", outbox::UNCLAIMED),
     ("with_attempt", queuebox_sql::history::WITH_ATTEMPT),
 ];

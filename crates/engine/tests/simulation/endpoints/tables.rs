@@ -36,8 +36,6 @@ pub struct Tables {
     /// Reading a row of this tenant fails the statement.
     pub unreadable_tenant: Option<String>,
     pub disabled_at: BTreeMap<String, Instant>,
-    /// The table of records is older than migration 19.
-    pub lacks_times: bool,
     times: BTreeMap<Uuid, FailureTime>,
     notice_states: BTreeMap<Uuid, NoticeState>,
 }
@@ -162,9 +160,7 @@ impl Endpoints for Connection<'_> {
     }
 
     async fn failure_times(&self, _: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault> {
-        let times =
-            self.run(|tables| (!tables.lacks_times).then(|| tables.times.clone().into_iter().collect())).await?;
-        times.ok_or_else(|| Fault::misconfigured(FaultCode::Schema, "no such column"))
+        self.run(|tables| tables.times.clone().into_iter().collect()).await
     }
 
     async fn set_failure_time(&self, record: &FailingEndpoint, time: FailureTime) -> Result<(), Fault> {

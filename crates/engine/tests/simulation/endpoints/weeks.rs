@@ -259,9 +259,6 @@ async fn run(seed: u64) {
             (*customer == Deaf).then_some(""),
         );
     }
-    // Without their columns, the counts do not outlive a worker.
-    let lacks_times = seed % 4 == 2;
-    customers.database.lock().endpoints.lacks_times = lacks_times;
     let outage_at = rng.random_range(2 * DAY..4 * DAY);
     let world = World {
         seed,
@@ -275,7 +272,7 @@ async fn run(seed: u64) {
     let mut messages = Vec::new();
     for hour in 0..END {
         messages.extend((0..CUSTOMERS.len()).filter_map(|id| world.act(id, rng)));
-        if hour > outage_at + 2 * DAY && hour < END - DAY && !lacks_times && rng.random_ratio(1, 3 * DAY) {
+        if hour > outage_at + 2 * DAY && hour < END - DAY && rng.random_ratio(1, 3 * DAY) {
             let n = rng.random_range(0..workers.len());
             std::mem::replace(&mut workers[n], world.start(n == 0, rng)).abort();
         }

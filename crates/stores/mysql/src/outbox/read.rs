@@ -13,11 +13,13 @@ use queuebox_core::{
     message::{Payload, Position},
     ports::{
         Fence,
-        outbox::{DueScan, FoundRow, KeyQueue, Polled, Read, Scan},
+        outbox::{DueScan, FoundRow, Polled, Read, Scan},
     },
 };
 use queuebox_sql::{
+    key_ranges::{self, Search},
     loaded::{Loaded, cut, hand_out},
+    portable::Portable as _,
     rows::{Cells, Content},
     template::fill,
     unreadable::{Broken, Flaw, FoundCells, hyphenated},
@@ -27,15 +29,15 @@ use sqlx::mysql::MySqlRow;
 
 use crate::{MysqlStore, db::Args, error::Error, hyphens::without_hyphens, row_reader::RowReader, values::json};
 
-/// What every part reads of a row. CONCAT makes a text of a number, for tables of applications.
-pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {o.lane}, CONCAT(o.{o.topic}), CONCAT(o.{o.key}), o.{o.destination}, o.{o.parent_id}, o.{o.attempt},
+/// What every part reads of a row.
+pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {o.lane}, {cut o.{o.topic}}, {cut o.{o.key}}, {cut o.{o.destination}}, o.{o.parent_id}, o.{o.attempt},
        o.{o.crashes}, {us {due_at o}}, {due_at o} > o.{o.created_at}, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), {due_at o})";
 
 /// The rest, for rows that are to be published. Payloads above the parameter are fetched later, once it is known that they fit.
 ///
 /// MySQL returns JSON whose text exceeds `max_allowed_packet` as an empty text, with only a warning. Its size is -1 here.
-pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {us o.{o.created_at}}, {attributes CONCAT(o.{o.*})},
-       CASE WHEN OCTET_LENGTH(o.{o.headers}) > 1048576 THEN 'too large' ELSE o.{o.headers} END, o.{o.trace_parent}, {payload_format o},
+pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {us o.{o.created_at}}, {attributes {cut o.{o.*}}},
+       {bounded_headers o.{o.headers}}, {cut o.{o.trace_parent}}, {payload_format o},
        COALESCE(OCTET_LENGTH({payload_bytes o}), NULLIF(OCTET_LENGTH({payload_text o}), 0), -JSON_VALID({payload_text o})),
        CASE WHEN COALESCE(OCTET_LENGTH({payload_bytes o}), OCTET_LENGTH({payload_text o})) <= ?
             THEN COALESCE({payload_bytes o}, CAST(CONVERT({payload_text o} USING utf8mb4) AS BINARY)) END
@@ -66,33 +68,36 @@ SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), o.later_at)
  ORDER BY o.later_at LIMIT 1";
 
 /// Unfinished rows of a key. One that is merely scheduled for later is not in its queue yet. MySQL sorts the whole queue unless the order
-/// begins with the first columns of the index, and MariaDB sorts it if it does. Arguments: key, destination, and
-/// [`KeyQueue::destination_of_endpoint`].
+/// begins with the first columns of the index, and MariaDB sorts it if it does. Arguments: key, destination,
+/// the Destination of an endpoint, and [`Search::range`].
 pub(crate) const QUEUE: &str = " FROM {outbox} o
        FORCE INDEX (idx_outbox_key) --if indexes
  WHERE o.{o.key} = {as_key {1}} AND o.{o.state} = 'pending'
    AND CAST(CONVERT(o.{o.key} USING utf8mb4) AS BINARY) = CAST({1} AS BINARY) --if loose_key
    AND (o.later_at IS NULL OR o.later_at <= UTC_TIMESTAMP(6) OR o.{o.attempt} > 0 OR o.{o.crashes} > 0)
    AND ({2} IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = {2} OR o.{o.destination} = {3})
+   AND o.endpoint_hash = CRC32({4}) --if key_ranges
  ORDER BY
        o.{o.key}, o.{o.state}, --unless mariadb
+       o.endpoint_hash, --if key_ranges --unless mariadb
        o.{o.sequence}, o.{o.id} LIMIT ";
 
 /// The first rows of many queues, a column for each place in them. MariaDB has no LATERAL, and a UNION of one SELECT for each key costs ten
 /// times as much (MariaDB 10.11).
 const FRONT: &str = "(SELECT CONCAT(o.{o.sequence}, ' ', o.{o.id})
-{queue k.name | k.destination | k.of_endpoint}1 OFFSET {place})";
+{queue k.name | k.destination | k.of_endpoint | k.range_name}1 OFFSET {place})";
 const KEYS: &str = "
-  FROM JSON_TABLE(?, '$[*]' COLUMNS (place FOR ORDINALITY, name VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[0]',
+  FROM JSON_TABLE(?, '$[*]' COLUMNS (name VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[0]',
                                      destination VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[1]',
-                                     of_endpoint VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[2]')) k";
+                                     of_endpoint VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[2]',
+                                     range_name VARCHAR(255) CHARACTER SET utf8mb4 PATH '$[3]', place BIGINT PATH '$[4]')) k";
 /// Characters of a key that [`KEYS`] carries.
 const KEY_MAX: usize = 255;
 /// More rows of each queue are read queue by queue.
 const FRONT_MAX: u32 = 12;
 
 const LONG_QUEUE: &str = "SELECT CONCAT(o.{o.sequence}, ' ', o.{o.id})
-{queue ? | ? | ?}?";
+{queue ? | ? | ? | ?}?";
 
 const BY_POSITION: &str = "SELECT s.place, {whole}
   FROM JSON_TABLE(?, '$[*]' COLUMNS (place FOR ORDINALITY, sequence BIGINT PATH '$[0]', id CHAR(36) CHARACTER SET ascii PATH '$[1]')) s
@@ -180,11 +185,17 @@ impl MysqlStore {
         if read.queues.is_empty() || read.queue_limit == 0 {
             return Ok((Vec::new(), false));
         }
+        let searches = Vec::from_iter(key_ranges::searches(&read.queues, self.has_key_ranges()));
         let mut fronts = if read.queue_limit <= FRONT_MAX {
-            self.fronts(&read.queues, read.queue_limit, broken).await?
+            self.fronts(&searches, read.queue_limit, broken).await?
         } else {
-            self.long_fronts(&read.queues, read.queue_limit, broken).await?
+            self.long_fronts(&searches, read.queue_limit, broken).await?
         };
+        fronts.sort_unstable();
+        fronts.dedup();
+        let of_queues = fronts.chunk_by(|(queue, _), (other, _)| queue == other);
+        let mut fronts =
+            Vec::from_iter(of_queues.flat_map(|rows| rows.iter().take(read.queue_limit as usize)).copied());
         fronts.retain(|(_, position)| read.queues_until.is_none_or(|until| position.sequence <= until));
         // Before the rows are loaded, or later ones of their keys would overtake them.
         self.add_hyphens(fence, broken).await?;
@@ -243,45 +254,40 @@ impl MysqlStore {
         })
     }
 
-    /// The first rows of each queue, queue by queue.
+    /// The first rows of each search, with the place of its queue.
     async fn fronts(
         &self,
-        queues: &[KeyQueue],
+        searches: &[Search<'_>],
         limit: u32,
         broken: &mut Vec<Broken>,
     ) -> Result<Vec<(usize, Position)>, Error> {
         let sql = self.fronts_statement(limit);
-        let keys: Vec<Value> = queues
-            .iter()
-            .map(|queue| json!([&*queue.key, queue.destination.as_deref(), queue.destination_of_endpoint()]))
-            .collect();
-        let mut fronts = Vec::with_capacity(queues.len());
+        let keys: Vec<Value> = searches.iter().map(Search::to_json).collect();
+        let mut fronts = Vec::with_capacity(searches.len());
         for row in &self.db.rows(&sql, Args::new().bind(json(&keys)?)).await? {
             let mut cells = RowReader::of(row);
-            let queue = usize::try_from(cells.next::<i64>()? - 1).unwrap_or(usize::MAX);
+            let queue = usize::try_from(cells.next::<i64>()?).unwrap_or(usize::MAX);
             for _ in 0..limit {
                 fronts.extend(position(cells.bytes()?, broken).map(|place| (queue, place)));
             }
         }
-        fronts.sort_unstable();
-        fronts.dedup();
         Ok(fronts)
     }
 
     async fn long_fronts(
         &self,
-        queues: &[KeyQueue],
+        searches: &[Search<'_>],
         limit: u32,
         broken: &mut Vec<Broken>,
     ) -> Result<Vec<(usize, Position)>, Error> {
         let mut fronts = Vec::new();
-        for (place, queue) in queues.iter().enumerate() {
+        for &Search { place, queue, range } in searches {
             let destination = queue.destination.as_deref();
             let args = Args::new().bind(&*queue.key);
             let args = if self.tables.get().layout.has_loose_key { args.bind(&*queue.key) } else { args };
-            let args =
-                args.bind(destination).bind(destination).bind(queue.destination_of_endpoint()).bind(u64::from(limit));
-            for row in &self.db.rows(&self.sql(LONG_QUEUE), args).await? {
+            let args = args.bind(destination).bind(destination).bind(queue.destination_of_endpoint());
+            let args = if self.has_key_ranges() { args.bind(range) } else { args };
+            for row in &self.db.rows(&self.sql(LONG_QUEUE), args.bind(u64::from(limit))).await? {
                 fronts.extend(position(RowReader::of(row).bytes()?, broken).map(|position| (place, position)));
             }
         }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, ops::Deref};
 
 use queuebox_core::FaultCode;
+use queuebox_sql::tables::outbox::KEY;
 use queuebox_sql::{
     Applied,
     rows::{APPLIED, Cells, applied},
@@ -83,6 +84,8 @@ pub(crate) struct ActualSchema {
     pub(super) tables: Tables<Column>,
     /// The first column of each index of the outbox, by its name.
     pub first_columns: BTreeMap<String, String>,
+    /// The index of keys has a range for each endpoint.
+    pub has_key_ranges: bool,
     /// The outbox has partitions.
     pub is_partitioned: bool,
     /// The columns that the script of a takeover adds, with spaces between them, if that script has not ended.
@@ -163,6 +166,8 @@ impl MysqlStore {
             if table == "outbox" && cells.next::<i64>()? != 0 {
                 actual.first_columns.insert(index.clone(), column.clone().unwrap_or_default());
             }
+            actual.has_key_ranges |=
+                table == "outbox" && index == KEY.name && column.as_deref() == Some("endpoint_hash");
             actual.tables.add_index_part(table, &index, column.as_deref().filter(|_| is_unique));
         }
         actual.is_partitioned =

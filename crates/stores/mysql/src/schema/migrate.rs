@@ -203,10 +203,14 @@ impl MysqlStore {
 
     /// Renders the templates of migrations for this server and its tables.
     async fn render_migration(&self, templates: &[String]) -> Result<Vec<String>, Error> {
-        let mut words = self.conditions();
-        if !templates.is_empty() && !self.read_schema().await?.has("outbox") {
+        if templates.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (actual, mut words) = (self.read_schema().await?, self.conditions());
+        if !actual.has("outbox") {
             words.push(Condition::NewOutbox);
         }
-        Ok(rendered(&self.names, templates, &words))
+        let templates = Vec::from_iter(templates.iter().map(|sql| self.within_index_length(&actual, sql)));
+        Ok(rendered(&self.names, &templates, &words))
     }
 }

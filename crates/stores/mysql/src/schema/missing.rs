@@ -4,7 +4,7 @@ use queuebox_sql::{
     Dialect, Names,
     schema::{OR_HIDDEN, Tables},
     tables::{
-        Column as ListedColumn, INBOX, Index, OUTBOX, Role, Table, Unique,
+        Column as ListedColumn, INBOX, Index, OUTBOX, Table, Unique,
         changes::{Change, Inspection, compare},
         for_server,
     },
@@ -59,7 +59,7 @@ impl MysqlStore {
             statements.push(PAYLOAD_AS_TEXT.to_owned());
         }
         for table in [&INBOX, &OUTBOX].into_iter().filter(|table| is_created(table)) {
-            statements.extend(self.later_indexes(table));
+            statements.extend(self.later_indexes(&ActualSchema::default(), table));
         }
         let others = changes.iter().filter(|change| !is_new_message_table(change));
         statements.extend(others.filter_map(|change| statement(actual, *change)));
@@ -72,29 +72,6 @@ impl MysqlStore {
             }
         }
         statements
-    }
-
-    /// Returns the templates that bring the indexes of a table from the base version to the newest, with the columns that
-    /// only these indexes need.
-    pub(super) fn later_indexes(&self, table: &Table) -> Vec<String> {
-        let is_mariadb = self.tables.get().layout.is_mariadb;
-        let mut replacements = Vec::new();
-        let mut additions = Vec::new();
-        for (index, newest) in table.indexes_at(Dialect::Mysql, CATALOG.newest()) {
-            let newest = for_server(newest, is_mariadb);
-            let key = table.key;
-            let name = index.name;
-            match index.definition(Dialect::Mysql, CATALOG.base()) {
-                Some(first) if for_server(first, is_mariadb) == newest => {}
-                Some(_) => {
-                    replacements.push(format!("ALTER TABLE {{{key}}} DROP INDEX {name}, ADD INDEX {name} {newest}"))
-                }
-                None => additions.push(format!("ALTER TABLE {{{key}}} ADD INDEX {name} {newest}")),
-            }
-        }
-        let later = table.columns_after(Dialect::Mysql, CATALOG.base());
-        let helpers = later.filter(|column| matches!(column.role, Role::Helper { .. }));
-        replacements.into_iter().chain(helpers.map(|column| addition(table, column))).chain(additions).collect()
     }
 
     /// Renders templates with definitions of the list for this server.
@@ -123,7 +100,7 @@ pub(super) fn creation(table: &Table, version: u32) -> String {
 }
 
 /// Returns the template that adds a column.
-fn addition(table: &Table, column: &ListedColumn) -> String {
+pub(super) fn addition(table: &Table, column: &ListedColumn) -> String {
     let addition = table.addition(Dialect::Mysql, column);
     // A counter must be the first column of some index from its first moment on.
     if column.name == "sequence" { format!("{addition}, ADD INDEX ({})", table.reference(column)) } else { addition }
@@ -141,6 +118,8 @@ fn unique_index(actual: &ActualSchema, table: &Table, unique: &Unique) -> Option
 
 #[cfg(test)]
 mod tests {
+    use queuebox_sql::tables::Role;
+
     use super::*;
 
     #[test]

@@ -23,7 +23,6 @@ use queuebox_sql::{
     refresh::Refresh as _,
     schema::{Note, report},
     steps,
-    tables::{OUTBOX, outbox::DEAD_CREATED},
 };
 use sqlx::Row;
 
@@ -68,10 +67,8 @@ impl MysqlStore {
         }
         if let Some(pending) = CATALOG.pending_note(version, &self.names) {
             notes.push(pending);
-        } else if missing.is_empty() && !self.finds_dead_index(actual) {
-            let statements = self.rendered(&self.later_indexes(&OUTBOX));
-            let fix = format!("run {};", statements.join("; "));
-            notes.push(("the outbox lacks the indexes of version 15, so a large table is slow".to_owned(), Some(fix)));
+        } else if missing.is_empty() {
+            notes.extend(self.note_on_later_indexes(actual));
         }
         if self.login_rests_on_cache().await {
             let note = "this user works without TLS only while the server has it in its cache, and fails after a restart of the server";
@@ -80,12 +77,6 @@ impl MysqlStore {
         notes.extend(actual.adaptations(&self.names).notes());
         notes.extend(CATALOG.newer_note(version));
         notes
-    }
-
-    /// Whether the outbox has the index of dead letters. That index keeps its name when its column is dropped.
-    fn finds_dead_index(&self, actual: &ActualSchema) -> bool {
-        actual.has_index_named("outbox", DEAD_CREATED.name)
-            && actual.has_column(&self.names, "outbox", "dead_created_at")
     }
 
     /// `caching_sha2_password` without TLS. A proxy that does not answer these questions has logins of its own.

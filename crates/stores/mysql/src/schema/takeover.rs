@@ -87,9 +87,7 @@ impl MysqlStore {
         // The index of ids is added together with the other indexes.
         changes.retain(|change| !matches!(change, Change::AddUnique(table, _) if **table == OUTBOX));
         let mut indexes = Vec::from_iter(self.missing_outbox_indexes(&actual));
-        if !has("dead_created_at") {
-            indexes.extend(self.later_indexes(&OUTBOX));
-        }
+        indexes.extend(self.later_indexes(&actual, &OUTBOX));
         if takeover::is_in_use(has) {
             let missing = render([self.script(&actual, &changes), indexes].concat());
             let default = |name| Some(format!("'{}'", actual.column(&self.names, "outbox", name)?.default.as_ref()?));
@@ -189,6 +187,7 @@ impl MysqlStore {
     fn undo_unfinished(&self, actual: &mut ActualSchema) -> Option<String> {
         let added = actual.unfinished_takeover.take()?;
         let mut drops = Vec::new();
+        actual.has_key_ranges = false;
         for index in OUTBOX.indexes.iter().map(|index| index.name).chain([UNIQUE_ID.name]) {
             if actual.tables.remove_index("outbox", index) {
                 drops.push(format!("DROP INDEX {index}"));

@@ -90,6 +90,7 @@ impl MysqlStore {
             has_indexes: self.missing_index_names(actual).is_empty(),
             // MariaDB finds no rows when it reads the index of a virtual column backwards over partitions (10.11).
             has_dead_index: self.finds_dead_index(actual) && !actual.is_partitioned,
+            has_key_ranges: actual.has_key_ranges,
             has_history: actual.has("history"),
             forwarded_attempts: self.config.forwarded_attempts.value(attempts.is_some_and(|column| column.has_default)),
             position_hint: (!finds_a_row("PRIMARY")).then_some(hint),

@@ -27,10 +27,16 @@ async fn a_second_outbox_fits_into_the_database(server: MySql) {
         h.server.try_sql(&h.database, "INSERT INTO letters (topic, payload, state) VALUES ('t', '1', 'new')").await;
     assert!(refused.is_err(), "the checks are gone");
 
-    h.execute("ALTER TABLE letters DROP INDEX idx_outbox_dead_created, DROP COLUMN dead_created_at").await;
-    let notes = store.check().await.unwrap().notes;
-    h.execute(notes[0].split_once(": run ").unwrap().1).await;
-    assert_eq!(store.check().await.unwrap().notes, [""; 0]);
+    for back in [
+        "DROP INDEX idx_outbox_dead_created, DROP COLUMN dead_created_at",
+        "DROP INDEX idx_outbox_key, ADD INDEX idx_outbox_key (`key`, state, sequence, id)",
+        "DROP COLUMN endpoint_hash",
+    ] {
+        h.execute(&format!("ALTER TABLE letters {back}")).await;
+        let notes = store.check().await.unwrap().notes;
+        h.execute(notes[0].split_once(": run ").unwrap().1).await;
+        assert_eq!(store.check().await.unwrap().notes, [""; 0], "{back}");
+    }
 }
 
 async fn a_binary_id_is_refused_by_name(server: MySql) {

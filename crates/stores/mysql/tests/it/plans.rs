@@ -15,8 +15,9 @@ use queuebox_core::{
     ports::{
         Fence, Scope,
         history::{Direction, EndpointFilter, HistoryFilter, Select},
-        outbox::{Child, Destinations, Outcome, Read, Routing, Scan},
+        outbox::{Child, Destinations, KeyQueue, Outcome, Read, Routing, Scan},
         schema::Schema,
+        waiting::WaitingQuery,
     },
 };
 use queuebox_mysql::MysqlStore;
@@ -185,6 +186,24 @@ async fn endpoints(w: &W) {
     assert_eq!(selected.unwrap().ids.len(), STEP as usize);
 }
 
+/// The endpoint `east/dead` has a backlog before each copy for the other endpoint of its key.
+async fn queue_of_an_endpoint(w: &W, worker: &Fence) {
+    w.h.execute(&format!(
+        "UPDATE outbox SET parent_id = UUID(), `key` = 'tenant', destination = IF(sequence % {}, 'east/dead', 'east/well') \
+         WHERE state = 'pending' AND topic = 't' AND attempt = 0",
+        ROWS / 4 + 1
+    ))
+    .await;
+    for (name, queue_limit) in [("east/well", 2), ("east/well", STEP), ("east/dead", 2), ("east/dead", STEP)] {
+        let queue = KeyQueue { key: "tenant".into(), destination: Some(name.into()) };
+        let read = Read { queues: vec![queue], queue_limit, ..queues([]) };
+        let polled = bounded(w, name, w.store.poll(worker, &[], Some(&read))).await.unwrap();
+        assert!(polled.queues[0].len() >= 2, "{name}");
+    }
+    let query = WaitingQuery::Queue { key: "tenant", destination: Some("east/well") };
+    assert!(bounded(w, "explain", w.store.waiting_rows(query)).await.unwrap().len() >= 2);
+}
+
 async fn no_step_reads_the_table(server: MySql) {
     let w = world(server).await;
     let worker = w.owner().await;
@@ -196,6 +215,7 @@ async fn no_step_reads_the_table(server: MySql) {
     dead_letters(&w, Scope::Outbox).await;
     dead_letters(&w, Scope::Inbox).await;
     endpoints(&w).await;
+    queue_of_an_endpoint(&w, &worker).await;
     bounded(&w, "retire", w.store.retire(&worker, LaneSet::EMPTY)).await.unwrap();
 }
 

@@ -9,15 +9,15 @@ use queuebox_sql::template::fill;
 
 use crate::{db::Args, values::Ticks};
 
-/// What every part reads of a row. The casts are for tables of applications; on a text they cost nothing.
-pub(crate) const FOUND: &str = "o.{o.id} AS id, o.{o.sequence} AS sequence, {o.lane} AS lane, o.{o.topic}::text AS topic, o.{o.key}::text AS key,
-           o.{o.destination} AS destination, o.{o.parent_id} AS parent_id, o.{o.attempt} AS attempt, o.{o.crashes} AS crashes,
+/// What every part reads of a row.
+pub(crate) const FOUND: &str = "o.{o.id} AS id, o.{o.sequence} AS sequence, {o.lane} AS lane, {cut o.{o.topic}} AS topic, {cut o.{o.key}} AS key,
+           {cut o.{o.destination}} AS destination, o.{o.parent_id} AS parent_id, o.{o.attempt} AS attempt, o.{o.crashes} AS crashes,
            {due_at o} AS scheduled_at, {due_at o} > o.{o.created_at}{in_zone} AS is_scheduled";
 
 /// The rest, for rows that are to be published.
 pub(crate) const WHOLE: &str =
-    "o.{o.max_attempts} AS max_attempts, o.{o.created_at} AS created_at, {attributes o.{o.*}::text AS *},
-           o.{o.headers} AS headers, o.{o.trace_parent} AS trace_parent, {payload_format o}::text AS format,
+    "o.{o.max_attempts} AS max_attempts, o.{o.created_at} AS created_at, {attributes {cut o.{o.*}} AS *},
+           o.{o.headers} AS headers, {cut o.{o.trace_parent}} AS trace_parent, {payload_format o}::text AS format,
            {payload_bytes o}::bytea AS payload_bytes, {payload_text o} AS payload
            , json_build_object({header_columns})::text AS header_columns --if header_columns
 ";
@@ -31,45 +31,67 @@ pub(crate) const PENDING: &str = "o.{o.state} = 'pending' AND EXISTS (SELECT FRO
        AND (o.{o.id}, o.{o.attempt}, {due_at o}::timestamptz) NOT IN (SELECT * FROM unnest($8::uuid[], $10::integer[], $11::timestamptz[])) --if failed
 ";
 
-/// Through the index on (key, sequence), whose keys are compared by their bytes: the rules of a language cost far more. The key is given as
-/// a range and named in the order, since with `key = …` the planner takes the index on (sequence) where its statistics show few keys, and
-/// walks the whole backlog for each of them.
+/// The number of a row's [range](queuebox_sql::key_ranges), word for word as in the index of keys. The shared range is 0, and
+/// comes last.
+pub(crate) const RANGE: &str = "(CASE WHEN o.{o.parent_id} IS NOT NULL AND strpos(o.{o.destination}, '/') > 0 THEN {range_of o.{o.destination}} ELSE 0 END)";
+
+/// The number of the range of the endpoint in the argument.
+pub(crate) const RANGE_OF: &str = "(hashtext({1}) | -2147483648)";
+
+/// Through the index of keys, which compares them by their bytes: the rules of a language cost far more. The key is named in
+/// the order, and never with `key = …`. With that, the planner takes the index on (sequence) where its statistics show few keys,
+/// and walks the whole backlog for each of them.
 ///
-/// An index cannot search for "this destination or none". So it has a range of hashes for each row, which is one number
+/// An index cannot search for "this destination or none". So it has a span of hashes for each row, which is one number
 /// or all of them. The rows of a paused destination are then skipped without being fetched.
 ///
-/// The arguments are the destination, the highest sequence number, and a further condition.
+/// The arguments are the destination, the highest sequence number, and the conditions that lead to the key and its range.
 pub(crate) const QUEUE: &str = "
         SELECT {found}, {whole}
           FROM {outbox} o
          WHERE {pending $3}
-           AND o.{o.key}::text COLLATE \"C\" >= q.key AND o.{o.key}::text COLLATE \"C\" <= q.key
-           AND o.{o.sequence} >= coalesce(q.floor, -9223372036854775808) AND o.{o.sequence} <= {2}
+           AND {3} AND o.{o.sequence} <= {2}
            AND (o.{o.attempt} > 0 OR o.{o.crashes} > 0 OR {due_at o} <= greatest(o.{o.created_at}, (SELECT now FROM clock)))
            AND coalesce(hashtext(o.{o.destination}), -2147483648) <= coalesce(hashtext({1}), 2147483647)
            AND coalesce(hashtext(o.{o.destination}), 2147483647) >= coalesce(hashtext({1}), -2147483648)
-           AND ({1} IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = {1}) AND {3}
+           AND ({1} IS NULL OR o.{o.destination} IS NULL OR o.{o.destination} = {1})
          ORDER BY o.{o.key}::text COLLATE \"C\", o.{o.sequence} LIMIT $18";
 
+/// Two bounds for the key cost less than an array. With them, a search goes on to the end of the key, which the shared range is.
 const QUEUES: &str = "
     SELECT 1 AS part, q.ord, r.*
       FROM unnest($16::text[], $17::text[], $30::bigint[]) WITH ORDINALITY AS q(key, destination, floor, ord)
-     CROSS JOIN LATERAL ({queue q.destination | $29 | TRUE}) r";
+     CROSS JOIN LATERAL ({queue q.destination | $29
+           | o.{o.key}::text COLLATE \"C\" >= q.key AND o.{o.key}::text COLLATE \"C\" <= q.key AND {range} = 0
+             AND o.{o.sequence} >= coalesce(q.floor, -9223372036854775808)}) r";
 
-/// The queue of an endpoint also has the rows that name only its Destination, which need a second search. Usually there are
-/// none, so that search ends where the first has ended, instead of passing the whole backlog of the key. The CASE keeps the
-/// planner from taking an index on the destination.
+/// The queue of an endpoint has three parts: its copies, the rows that name at most its Destination, and those that the
+/// application has addressed to it. Usually the last two are empty, so their searches end where the first has ended.
+///
+/// The CASE in the third keeps the planner from taking an index on the destination.
 const QUEUES_WITH_ENDPOINTS: &str = "
     SELECT 1 AS part, q.ord, r.*
       FROM unnest($16::text[], $17::text[], $30::bigint[]) WITH ORDINALITY AS q(key, destination, floor, ord)
      CROSS JOIN LATERAL (
-        WITH queue_front AS MATERIALIZED ({queue q.destination | $29 | TRUE})
-        SELECT * FROM queue_front
+        WITH copies AS MATERIALIZED ({queue q.destination | $29
+              | {is_endpoint} AND {has_key} AND {range} = {range_of q.destination}})
+        SELECT * FROM copies
         UNION ALL
-        ({queue split_part(q.destination, '/', 1)
-              | (SELECT CASE WHEN count(*) < $18 THEN $29 ELSE max(f.sequence) END FROM queue_front f)
-              | strpos(q.destination, '/') > 0 AND CASE WHEN o.{o.destination} IS NOT NULL THEN TRUE END})
+        ({queue split_part(q.destination, '/', 1) | {end_of_copies}
+              | {has_key} AND {range} = 0 AND o.{o.sequence} >= coalesce(q.floor, -9223372036854775808)})
+        UNION ALL
+        ({queue q.destination | {end_of_copies}
+              | {is_endpoint} AND {has_key} AND {range} = 0
+                AND coalesce(hashtext(o.{o.destination}), -2147483648) = hashtext(q.destination)
+                AND CASE WHEN o.{o.destination} IS NOT NULL THEN TRUE END})
         ORDER BY sequence LIMIT $18) r";
+
+/// The placeholders of [`QUEUES_WITH_ENDPOINTS`]. The array makes a search end with its range.
+const OF_ENDPOINTS: [(&str, &str); 3] = [
+    ("is_endpoint", "strpos(q.destination, '/') > 0"),
+    ("has_key", "o.{o.key}::text COLLATE \"C\" = ANY (ARRAY[q.key])"),
+    ("end_of_copies", "(SELECT CASE WHEN count(*) < $18 THEN $29 ELSE max(c.sequence) END FROM copies c)"),
+];
 
 /// Through the primary key. The CASE hides the state from the planner: where its statistics show no pending rows, it would walk the index
 /// of all of them for each read.
@@ -200,8 +222,8 @@ impl Parts {
     /// The rows behind the head row.
     pub fn rows(self) -> String {
         let mut sql = String::new();
-        let queues = if self.endpoints { QUEUES_WITH_ENDPOINTS } else { QUEUES };
-        let parts: Vec<&str> = [(self.queues, queues), (self.rows, SINGLE)]
+        let queues = if self.endpoints { fill(QUEUES_WITH_ENDPOINTS, &OF_ENDPOINTS) } else { QUEUES.to_owned() };
+        let parts: Vec<&str> = [(self.queues, queues.as_str()), (self.rows, SINGLE)]
             .into_iter()
             .filter_map(|(on, sql)| on.then_some(sql))
             .collect();

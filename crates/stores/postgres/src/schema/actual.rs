@@ -47,7 +47,7 @@ SELECT t.name, pg_get_indexdef(i.indexrelid, 1, TRUE), pg_get_indexdef(i.indexre
   LEFT JOIN pg_collation c ON c.oid = i.indcollation[0]";
 
 /// The wake-up trigger, a counter of our name, the schema in use, the trigger of `inbox.updated_at`, which tables have partitions,
-/// the encoding, the right to change settings.
+/// the encoding, the right to change settings, an index of keys as migration 15 builds it.
 const SURROUNDINGS: &str = "
 SELECT EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = to_regclass('{outbox}') AND g.tgname = 'queuebox_wake' AND g.tgenabled <> 'D'),
        to_regclass('{sequence}') IS NOT NULL,
@@ -57,7 +57,10 @@ SELECT EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = to_regclass('{outbox}'
        ARRAY(SELECT t.name FROM (VALUES ('outbox', to_regclass('{outbox}')), ('inbox', to_regclass('{inbox}'))) AS t(name, oid)
                JOIN pg_class c ON c.oid = t.oid AND c.relkind = 'p'),
        current_setting('server_encoding') = 'SQL_ASCII',
-       has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE')";
+       has_function_privilege('pg_catalog.set_config(text, text, boolean)', 'EXECUTE'),
+       (SELECT min(i.indexrelid::regclass::text) FROM pg_index i
+         WHERE i.indrelid = to_regclass('{outbox}') AND i.indnatts = 4
+           AND starts_with(pg_get_indexdef(i.indexrelid, 3, TRUE), 'COALESCE(hashtext('))";
 
 /// A column as it was made.
 #[derive(Debug)]
@@ -110,6 +113,8 @@ pub(crate) struct ActualSchema {
     /// The trigger that sets `inbox.updated_at` is there.
     pub(super) updated_at_trigger: bool,
     pub(super) indexes: Vec<super::indexes::Found>,
+    /// The name of an index of keys that has no range for each endpoint, as a statement needs it.
+    pub(super) earlier_key_index: Option<String>,
     /// Which of the two tables have partitions.
     pub(super) partitioned: Vec<String>,
     /// There is a counter of our name, whoever uses it.
@@ -175,6 +180,7 @@ impl PostgresStore {
             (actual.trigger, actual.sequence_taken, actual.schema) = (cells.next()?, cells.next()?, cells.next()?);
             (actual.updated_at_trigger, actual.partitioned) = (cells.next()?, cells.next()?);
             (actual.is_sql_ascii, actual.may_set_config) = (cells.next()?, cells.next()?);
+            actual.earlier_key_index = cells.next()?;
         }
         Ok(actual)
     }

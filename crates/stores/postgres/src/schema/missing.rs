@@ -149,7 +149,8 @@ impl PostgresStore {
         statements
     }
 
-    /// Returns the templates that create a table of the base version. The inbox also gets its later indexes, for pull clients.
+    /// Returns the templates that create a table of the base version. Its indexes have their newest forms, and the inbox
+    /// also gets its later ones, for pull clients.
     fn creation(&self, actual: &ActualSchema, table: &Table) -> Vec<String> {
         let base = CATALOG.base();
         let mut statements =
@@ -158,7 +159,8 @@ impl PostgresStore {
         for (index, definition) in table.indexes_at(Dialect::Postgres, version) {
             let condition = if index.since(Dialect::Postgres) > Some(base) { "IF NOT EXISTS " } else { "" };
             let name = self.names.with_own_indexes(index.name);
-            let definition = self.adapted_index(actual, definition);
+            let newest = index.definition(Dialect::Postgres, CATALOG.newest()).unwrap_or(definition);
+            let definition = self.adapted_index(actual, newest);
             statements.push(format!("CREATE INDEX {condition}{name} ON {{{}}} {definition}", table.key));
         }
         if *table == OUTBOX && !actual.sequence_taken {

@@ -1,8 +1,10 @@
-//! The notes on what workers can run without. Migration 15 adds all of it, but does not reach renamed tables.
+//! The notes on what workers can run without. The migrations add all of it, but do not reach renamed tables.
 
 use queuebox_sql::{
+    key_ranges,
     schema::Note,
     tables::{
+        OUTBOX,
         changes::{Change, compare},
         outbox::KEY,
     },
@@ -37,7 +39,15 @@ impl PostgresStore {
             };
             notes.push((note.to_owned(), Some(fix)));
         }
-        notes.extend(pending);
+        notes.extend(pending.or_else(|| self.note_on_earlier_key_index(actual)));
         notes
+    }
+
+    fn note_on_earlier_key_index(&self, actual: &ActualSchema) -> Option<Note> {
+        let name = actual.earlier_key_index.as_ref()?;
+        let creation = self.rendered(actual, &[self.index_statement(actual, &OUTBOX, &KEY, true)?]).concat();
+        // The server drops no index of partitions concurrently.
+        let how = if actual.is_partitioned(OUTBOX.key) { "" } else { " CONCURRENTLY" };
+        Some((key_ranges::LACK.to_owned(), Some(format!("replace it with:\n{creation};\nDROP INDEX{how} {name};"))))
     }
 }

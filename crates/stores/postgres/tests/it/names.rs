@@ -118,6 +118,11 @@ async fn renamed_tables_work_and_exclude_migrations() {
     for statement in fault.detail.lines().skip(1) {
         h.execute(statement).await;
     }
+    let notes = store.check().await.unwrap().notes;
+    assert_eq!(notes.len(), 1, "only the index of keys is of an earlier version: {notes:?}");
+    for statement in notes[0].split_once("replace it with:\n").unwrap().1.lines() {
+        h.execute(statement).await;
+    }
     assert_eq!(store.check().await.unwrap().notes, Vec::<String>::new(), "also the trigger");
     h.execute("DROP TRIGGER queuebox_wake ON \"Messages\"").await;
     let notes = store.check().await.unwrap().notes;

@@ -127,25 +127,26 @@ async fn rows_of_other_destinations_are_skipped_in_the_index() {
     }
 }
 
-/// Without its end, the search for rows that name only the Destination would pass the whole backlog of the key.
+/// Without their ranges, the searches would pass the copies for all endpoints of the key.
 #[tokio::test]
-async fn both_searches_for_the_queue_of_an_endpoint_end_in_the_index() {
+async fn all_searches_for_the_queue_of_an_endpoint_end_in_the_index() {
     let h = PostgresHarness::start(Setup::default()).await;
     let store = h.open();
     store.check().await.unwrap();
     let mut app = connect_as_worker(&h).await;
     let (settles, mut read) = whole();
     read.queues[0].destination = Some("customers/1".into());
-    let backlog = "INSERT INTO outbox (topic, key, payload, destination) \
-                   SELECT 't', 'k', '1', 'customers/' || n % 3 FROM generate_series(1, 20000) n; \
+    let backlog = "INSERT INTO outbox (topic, key, payload, destination, parent_id) \
+                   SELECT 't', 'k', '1', 'customers/' || n % 3, gen_random_uuid() FROM generate_series(1, 20000) n; \
                    CREATE INDEX ON outbox (destination, sequence); ANALYZE outbox";
     for prepare in ["SELECT", backlog] {
         app.execute(prepare).await.unwrap();
         let plan = plan(&mut app, &store, &settles, &read).await;
         let searches = plan.lines().filter(|line| line.contains("Index Cond") && line.contains("(key)"));
-        let bounds =
-            |line: &str| ["hashtext((destination)", "sequence <= ", "$29"].map(|text| line.matches(text).count());
-        assert_eq!(Vec::from_iter(searches.map(bounds)), [[2, 1, 1], [2, 1, 0]], "{plan}");
+        let bounds = |line: &str| {
+            ["= ANY (ARRAY[", "ELSE 0 END = ", "sequence <= ", "$29"].map(|text| line.matches(text).count())
+        };
+        assert_eq!(Vec::from_iter(searches.map(bounds)), [[1, 1, 1, 1], [1, 1, 1, 0], [1, 1, 1, 0]], "{plan}");
     }
 }
 

@@ -82,7 +82,7 @@ async fn version_11_is_upgraded_and_keeps_its_indexes() {
     let store = h.open();
     let migrated = store.migrate(MigrateOptions::default()).await.unwrap();
     assert_eq!((migrated.from, migrated.to, migrated.adopted), (Some(11), newest_version(), Some(11)));
-    assert_eq!(migrated.applied.len(), 9, "{:?}", migrated.applied);
+    assert_eq!(migrated.applied.len(), 10, "{:?}", migrated.applied);
     let report = store.check().await.unwrap();
     assert_eq!((report.version, report.notes.len()), (newest_version(), 1), "{:?}", report.notes);
     let note = &report.notes[0];
@@ -123,7 +123,7 @@ async fn classic_history_is_adopted_only_when_the_tables_have_it() {
     let fault = store.migrate(MigrateOptions::default()).await.unwrap_err();
     assert!(fault.detail.contains("--baseline"), "{fault}");
     let migrated = store.migrate(MigrateOptions { baseline: Some(9), ..MigrateOptions::default() }).await.unwrap();
-    assert_eq!(migrated.applied.len(), 11, "{:?}", migrated.applied);
+    assert_eq!(migrated.applied.len(), 12, "{:?}", migrated.applied);
     store.check().await.unwrap();
 }
 

@@ -191,7 +191,10 @@ mod tests {
 
     #[test]
     fn a_table_of_endpoints_needs_all_its_columns() {
-        assert_eq!(changes(&database(19, &[])), ["endpoint notice_stage!", "endpoint last_failure!"]);
+        assert_eq!(
+            changes(&database(19, &[])),
+            ["outbox endpoint_hash", "endpoint notice_stage!", "endpoint last_failure!"]
+        );
         assert_eq!(changes(&database(u32::MAX, &["queuebox_endpoint"])), [""; 0]);
     }
 

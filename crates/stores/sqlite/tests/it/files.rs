@@ -462,6 +462,17 @@ async fn the_printed_statements_make_a_database() {
     assert!(store.migrate(MigrateOptions::default()).await.unwrap().applied.is_empty());
 }
 
+#[tokio::test]
+async fn an_index_of_keys_without_ranges_is_replaced_by_its_note() {
+    let h = SqliteHarness::start(Setup::default()).await;
+    let (store, mut app) = (h.open().await, h.connect().await);
+    let earlier = "CREATE INDEX idx_outbox_key ON outbox (key, sequence, destination) WHERE state = 'pending'";
+    run(&mut app, &format!("DROP INDEX idx_outbox_key; {earlier}")).await;
+    let notes = store.check().await.unwrap().notes;
+    run(&mut app, notes[0].split_once('\n').unwrap().1).await;
+    assert_eq!(store.check().await.unwrap().notes, [""; 0]);
+}
+
 /// Processes that start together on a file that is not there yet: all of them open it, one makes the tables.
 #[tokio::test]
 async fn a_new_file_is_opened_by_many_at_once() {

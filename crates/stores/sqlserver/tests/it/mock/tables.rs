@@ -82,14 +82,15 @@ async fn workers_run_on_version_14_and_migration_15_adds_an_index() {
     let notes = store.check().await.unwrap().notes;
     assert!(notes.len() == 1 && notes[0].contains("pending migrations: 15"), "{notes:?}");
     assert_eq!(
-        store.migrate(MigrateOptions::default()).await.unwrap().applied[..6],
+        store.migrate(MigrateOptions::default()).await.unwrap().applied[..7],
         [
             "15 dead_letter_index",
             "16 bytes_and_attempts",
             "17 pull_aggregates",
             "18 expiry_and_health",
             "19 failure_times",
-            "20 notices"
+            "20 notices",
+            "21 endpoint_ranges"
         ]
     );
     assert_eq!(mock.requests("CREATE INDEX idx_outbox_dead_created ON [dbo].[outbox] (created_at, id)").len(), 1);

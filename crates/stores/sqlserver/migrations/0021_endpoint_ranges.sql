@@ -1,0 +1,1 @@
+-- This version changes the index of keys of the other databases. SQL Server keeps its index.
