@@ -249,10 +249,7 @@ impl Fault {
 
     /// The HTTP status or the code.
     pub fn label(&self) -> String {
-        match self.code {
-            FaultCode::Http(status) => format!("HTTP {status}"),
-            code => code.to_string(),
-        }
+        self.code.label()
     }
 
     /// True for [`Class::Fenced`].

@@ -12,6 +12,7 @@ pub mod endpoints;
 pub mod history;
 pub mod inbox;
 pub mod lanes;
+pub mod lengths;
 pub mod listed;
 pub mod operations;
 pub mod pauses;
@@ -132,6 +133,11 @@ pub trait StoreHarness: Sized + Send + Sync + 'static {
     /// With [`not_utf8`](Self::not_utf8), also any bytes in `topic`, `key` and `payload` of the outbox, and `topic` of the inbox.
     fn loosen(&self) -> &'static [&'static str];
 
+    /// Lets a column of text hold any length, as that of an application may. Returns false if the harness cannot.
+    async fn allow_any_length(&self, _table: &str, _column: &str) -> bool {
+        false
+    }
+
     /// SQL: a JSON string with a byte that is not UTF-8; `None` if the database stores none.
     fn not_utf8(&self) -> Option<&'static str> {
         None
@@ -164,6 +170,11 @@ macro_rules! store_tests {
             the_copies_of_an_endpoint_are_listed_in_pages
             pages_and_selections_find_the_rows_of_an_endpoint
             a_search_finds_the_newest_copies_first
+        );
+        $crate::store_tests!(@module lengths, $harness;
+            no_column_is_read_beyond_its_length
+            lists_have_the_start_of_each_error
+            huge_headers_of_the_inbox_are_never_loaded
         );
         $crate::store_tests!(@module schema, $harness;
             migrate_twice
@@ -228,6 +239,7 @@ macro_rules! store_tests {
             only_scheduled_rows_are_not_in_their_queue
             a_destination_has_a_queue_of_its_own
             a_row_that_names_no_endpoint_is_in_the_queue_of_each
+            the_copies_for_an_endpoint_take_their_places_among_other_rows
             a_queue_begins_at_its_front
             settled_rows_have_left_their_queue
             single_rows_are_loaded

@@ -80,6 +80,14 @@ pub enum FaultCode {
 }
 
 impl FaultCode {
+    /// The HTTP status or the code.
+    pub fn label(self) -> String {
+        match self {
+            Self::Http(status) => format!("HTTP {status}"),
+            code => code.to_string(),
+        }
+    }
+
     /// The name that users see. Some kinds share one.
     pub fn name(self) -> Cow<'static, str> {
         Cow::Borrowed(match self {

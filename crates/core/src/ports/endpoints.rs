@@ -10,6 +10,14 @@ use uuid::Uuid;
 use super::{insert::NewMessage, schema::Finding};
 use crate::{Fault, attempts::FailedAttempt, pattern::Pattern};
 
+/// The most bytes of an endpoint's URL. Stores read only a little more of it and of the next two, so a longer value
+/// must be refused: it is cut.
+pub const URL_MAX: usize = 2_048;
+/// The most bytes of a secret.
+pub const SECRET_MAX: usize = 4_000;
+/// The most bytes of the topics, and of the headers as JSON.
+pub const JSON_MAX: usize = 32 << 10;
+
 /// A value of the column `destination`: `NAME` or `NAME/ID`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Recipient<'a> {
@@ -146,6 +154,9 @@ fn is_number(text: &str) -> bool {
 impl Topics {
     /// Reads a JSON array of patterns, or patterns that are separated by commas.
     pub fn parse(column: Option<&str>) -> Self {
+        if column.is_some_and(|text| text.len() > JSON_MAX) {
+            return Self::Invalid(format!("must have at most {JSON_MAX} bytes"));
+        }
         let Some(column) = column.map(str::trim) else { return Self::All };
         // Other JSON, YAML and the lists of other languages would be patterns that silently match nothing.
         let is_structured = column.starts_with(['[', '{'])
@@ -317,7 +328,8 @@ pub trait Endpoints: Send + Sync {
     async fn sample(&self, table: &EndpointTable) -> Result<Vec<SampledEndpoint>, Fault>;
 
     /// The rows of `table` with one of these normalized values. A collation may add others, so the caller compares again.
-    /// A value that the column cannot hold may fail the call with [`Class::Refused`](crate::Class::Refused).
+    /// A value that the column cannot hold may fail the call with [`Class::Refused`](crate::Class::Refused). So do more than
+    /// [`FOUND_MAX`] rows, with the code [`TOO_MANY_FOUND`].
     async fn find(&self, table: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault>;
 
     /// Sets `disabled_at`, unless it is set or the URL has changed.
@@ -345,15 +357,13 @@ pub trait Endpoints: Send + Sync {
     /// Deletes records, except those with a disabling that is decided and not announced.
     async fn forget_failing(&self, destinations: &[&str]) -> Result<(), Fault>;
 
-    /// The times of the records of these destinations, by `notice_id`. Fails with
-    /// [`Class::Misconfigured`](crate::Class::Misconfigured) and the cure if the table lacks the columns of migration 19.
+    /// The times of the records of these destinations, by `notice_id`.
     async fn failure_times(&self, destinations: &[&str]) -> Result<Vec<(Uuid, FailureTime)>, Fault>;
 
     /// Writes the time of a record.
     async fn set_failure_time(&self, failing: &FailingEndpoint, time: FailureTime) -> Result<(), Fault>;
 
-    /// The notices of the records of these destinations, by `notice_id`. Fails with
-    /// [`Class::Misconfigured`](crate::Class::Misconfigured) and the cure if the table lacks the columns of migration 20.
+    /// The notices of the records of these destinations, by `notice_id`.
     async fn notice_states(&self, destinations: &[&str]) -> Result<Vec<(Uuid, NoticeState)>, Fault>;
 
     /// Writes the last failure of a record.
@@ -374,6 +384,12 @@ pub trait Endpoints: Send + Sync {
 
 /// The most values of one call. SQL Server takes 2,100 parameters.
 pub const LIST_MAX: usize = 1_000;
+
+/// The most endpoints that one call finds, because all of them are in memory at once.
+pub const FOUND_MAX: usize = 50_000;
+
+/// The code of a call that would find more.
+pub const TOO_MANY_FOUND: crate::FaultCode = crate::FaultCode::Other("too_many_rows");
 
 #[cfg(test)]
 mod tests {

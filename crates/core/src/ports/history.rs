@@ -155,6 +155,13 @@ impl Omitted {
     }
 }
 
+/// The characters of `last_error` in each row of a call for this many rows. A page has all that users see. More
+/// rows are only filtered and counted, and a list shows only the start of their errors.
+pub fn listed_error_max(rows: u32) -> usize {
+    // A page asks for one row more than it shows.
+    if rows <= 1_001 { crate::tables::ERROR_MAX } else { 300 }
+}
+
 /// The largest headers that are read next to a payload of up to `payload_max` bytes. Their share is small, because
 /// they are parsed. Headers that a worker would send are always read.
 pub fn headers_max(payload_max: u64) -> u64 {

@@ -2,6 +2,14 @@
 
 use super::{Definitions, Dialect};
 
+/// The most characters that are read of a text, unless its column says otherwise. QueueBox's own columns hold 255, but
+/// those of applications may have no limit.
+pub const TEXT_MAX: usize = 1_000;
+
+/// The most characters that are read of `last_error`. Users see 2,000 of them, and a secret at that point must be read
+/// whole to be redacted.
+pub const ERROR_MAX: usize = 2_500;
+
 /// A column of one of QueueBox's tables.
 #[derive(Debug)]
 pub struct Column {
@@ -20,6 +28,9 @@ pub struct Column {
     pub is_attribute: bool,
     /// Erasing a message sets the column to NULL.
     pub is_erased: bool,
+    /// The most characters that statements read of it, if it holds a text. Payloads and headers are not cut: they are
+    /// read whole, or not at all.
+    pub length: usize,
     /// The definition for a table of PostgreSQL that has rows, if that differs.
     postgres_addition: Option<&'static str>,
 }
@@ -42,7 +53,16 @@ pub enum Role {
 
 impl Column {
     pub(super) const fn new(name: &'static str, since: u32, role: Role, definitions: Definitions) -> Self {
-        Self { name, since, role, definitions, is_attribute: false, is_erased: false, postgres_addition: None }
+        Self {
+            name,
+            since,
+            role,
+            definitions,
+            is_attribute: false,
+            is_erased: false,
+            length: TEXT_MAX,
+            postgres_addition: None,
+        }
     }
 
     pub(super) const fn required(name: &'static str, since: u32, definitions: Definitions) -> Self {
@@ -59,6 +79,10 @@ impl Column {
 
     pub(super) const fn erased(self) -> Self {
         Self { is_erased: true, ..self }
+    }
+
+    pub(super) const fn read_up_to(self, length: usize) -> Self {
+        Self { length, ..self }
     }
 
     pub(super) const fn added_on_postgres_as(self, definition: &'static str) -> Self {

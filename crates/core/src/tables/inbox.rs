@@ -1,7 +1,7 @@
 //! The inbox (contract 2.2).
 
 use super::{
-    Column, Constraint, Definitions, Index, Kind, Purpose, Role, Table, Unique,
+    Column, Constraint, Definitions, ERROR_MAX, Index, Kind, Purpose, Role, Table, Unique,
     definitions::{
         BYTES, COUNTER, EXACT_TEXT, HEADERS, LONG_TEXT, MYSQL_OPTIONS, PAYLOAD, REQUIRED_EXACT_TEXT, STATE, TEXT, TIME,
         TIME_OF_INSERT, TRACE_PARENT, UUID,
@@ -50,7 +50,7 @@ const COLUMNS: &[Column] = &[
     Column::required("processed_at", 2, TIME),
     Column::required("scheduled_at", 6, TIME_OF_INSERT),
     Column::required("attempt", 6, Definitions { postgres: "INT NOT NULL DEFAULT 0", ..COUNTER }),
-    Column::required("last_error", 6, LONG_TEXT),
+    Column::required("last_error", 6, LONG_TEXT).read_up_to(ERROR_MAX),
     Column::required("claimed_at", 3, TIME),
     Column::required("lease_expires_at", 6, TIME),
     Column::required("claim_token", 6, UUID),

@@ -20,7 +20,7 @@ mod table;
 
 pub use self::{
     attributes::{ATTRIBUTES, Attributes},
-    column::{Column, Kind, Role, camel_case, placeholder},
+    column::{Column, ERROR_MAX, Kind, Role, TEXT_MAX, camel_case, placeholder},
     definitions::Definitions,
     dialect::{Dialect, Quote},
     inbox::INBOX,

@@ -64,7 +64,7 @@ SELECT r.id, r.source, r.idempotency_key, r.aggregate_id, r.event_type, r.correl
            payload LONGTEXT CHARACTER SET utf8mb4 PATH '$[15]')) r";
 
 const STORED_MESSAGE: &str = "
-SELECT i.{i.id}, i.{i.payload}, i.{i.headers}, i.{i.last_error}
+SELECT i.{i.id}, i.{i.payload}, {bounded_headers i.{i.headers}}, {cut i.{i.last_error}}
   FROM {inbox} i WHERE i.{i.source} = ? AND i.{i.idempotency_key} = ?";
 
 /// What stands under these keys, by the columns' own idea of equality.
@@ -78,8 +78,8 @@ SELECT EXISTS (SELECT 1 FROM {inbox} i
 
 /// In the order of `idx_inbox_push_pending`.
 pub(crate) const WAITING: &str = "
-SELECT i.{i.id}, i.{i.source}, i.{i.idempotency_key}, i.{i.aggregate_id}, i.{i.event_type}, i.{i.topic}, i.{i.headers},
-       i.{i.correlation_id}, i.{i.crashes}, i.{i.trace_parent}
+SELECT i.{i.id}, {cut i.{i.source}}, {cut i.{i.idempotency_key}}, {cut i.{i.aggregate_id}}, {cut i.{i.event_type}}, {cut i.{i.topic}}, {bounded_headers i.{i.headers}},
+       {cut i.{i.correlation_id}}, i.{i.crashes}, {cut i.{i.trace_parent}}
   FROM {inbox} i
        FORCE INDEX (idx_inbox_push_pending) --if indexes
  WHERE i.{i.consumption} = 'push' AND i.{i.state} = 'pending' AND i.{i.scheduled_at} <= UTC_TIMESTAMP(6)

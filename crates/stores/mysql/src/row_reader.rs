@@ -69,7 +69,7 @@ impl Cells for RowReader<'_> {
     }
 
     fn checked_text(&mut self, column: &str, flaw: &mut Flaw) -> Result<Option<String>, Error> {
-        Ok(flaw.text(column, self.bytes()?))
+        Ok(flaw.utf8(column, self.bytes()?))
     }
 
     fn binary(&mut self) -> Result<Option<Vec<u8>>, Error> {

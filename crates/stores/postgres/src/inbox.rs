@@ -67,7 +67,7 @@ pub(crate) const STORE: &str = r#"stored AS (
 const NO_ROWS: &str = "INSERT INTO {inbox} ({i.source}) SELECT NULL WHERE false";
 
 const STORED_MESSAGE: &str = "
-SELECT i.{i.id}, i.{i.payload}::text, i.{i.headers}::text, i.{i.last_error}::text
+SELECT i.{i.id}, i.{i.payload}::text, {bounded_headers i.{i.headers}}, {cut i.{i.last_error}}
   FROM {inbox} i WHERE i.{i.source} = $1 AND i.{i.idempotency_key} = $2";
 
 /// The subquery makes one lookup in the unique index for each key, whatever the statistics say.
@@ -88,8 +88,8 @@ SELECT r.ord
 /// Through `idx_inbox_push_pending`, whose order is that of the rows.
 pub(crate) const WAITING: &str = "
 {fence}, waiting AS MATERIALIZED (
-    SELECT i.{i.id} AS id, i.{i.source}, i.{i.idempotency_key}, i.{i.aggregate_id}, i.{i.event_type},
-           i.{i.topic}, i.{i.headers}::text AS headers, i.{i.correlation_id}, i.{i.crashes}, i.{i.trace_parent},
+    SELECT i.{i.id} AS id, {cut i.{i.source}}, {cut i.{i.idempotency_key}}, {cut i.{i.aggregate_id}}, {cut i.{i.event_type}},
+           {cut i.{i.topic}}, {bounded_headers i.{i.headers}} AS headers, {cut i.{i.correlation_id}}, i.{i.crashes}, {cut i.{i.trace_parent}},
            row_number() OVER () AS ord
       FROM (SELECT i.*
               FROM {inbox} i

@@ -19,7 +19,7 @@ use crate::{
 const FIRST_DEAD_LETTERS: &str = "
 SELECT d.dead_id, d.dead_sequence, d.dead_key, d.dead_topic, d.dead_destination, d.dead_parent
   FROM (SELECT o.{o.id} AS dead_id, o.{o.sequence} AS dead_sequence, {readable o.{o.key}} AS dead_key,
-               {readable o.{o.topic}} AS dead_topic, o.{o.destination} AS dead_destination, o.{o.parent_id} AS dead_parent,
+               {readable {cut o.{o.topic}}} AS dead_topic, {cut o.{o.destination}} AS dead_destination, o.{o.parent_id} AS dead_parent,
                ROW_NUMBER() OVER (PARTITION BY {exact o.{o.key}}, {exact o.{o.topic}}, o.{o.destination},
                                                CASE WHEN o.{o.parent_id} IS NULL THEN 0 ELSE 1 END ORDER BY o.{o.sequence}) AS nth
           FROM {dead_of_keys}

@@ -27,7 +27,7 @@ const NOT_OF_ENDPOINT: &str = "
 
 const EXPIRED: &str = "
 SELECT d.topic, d.target, d.is_child, COUNT(*), MIN(d.id) FROM (
-    SELECT {readable {o.topic}} AS topic, {readable {o.destination}} AS target,
+    SELECT {readable {cut {o.topic}}} AS topic, {readable {cut {o.destination}}} AS target,
            CASE WHEN {o.parent_id} IS NULL THEN 0 ELSE 1 END AS is_child, {as_text {o.id}} AS id
       FROM {outbox} {unlocked}
      WHERE {o.state} = {word dead} AND {o.last_error} LIKE 'expired:%' AND {key {o.key}} LIKE '_%'
@@ -50,7 +50,7 @@ pub(crate) fn for_table(template: &str, table: Scope) -> String {
     let names = ["table", "t", "source", "finished_at", "indexed_time"];
     let texts = match table {
         Scope::Outbox => ["{outbox}", "o", "{word }", "{o.updated_at}", "{o.updated_at}"],
-        Scope::Inbox => ["{inbox}", "i", "{readable {i.source}}", "{i.processed_at}", "{i.created_at}"],
+        Scope::Inbox => ["{inbox}", "i", "{readable {cut {i.source}}}", "{i.processed_at}", "{i.created_at}"],
     };
     fill(template, &names.into_iter().zip(texts).collect::<Vec<_>>())
 }

@@ -44,6 +44,8 @@ pub mod hazards;
 pub mod header_columns;
 pub mod history;
 mod insert;
+pub mod key_ranges;
+mod lengths;
 pub mod loaded;
 mod migration_files;
 pub mod migrations;

@@ -211,11 +211,11 @@ pub(crate) fn fragment(conditions: &[Condition], name: &str, arguments: &str) ->
     let optional = |name| conditions.contains(&Condition::Column { table, name }).then(|| column(name));
     let is_binary = first == "o" && conditions.contains(&Condition::BinaryPayload);
     let or = |otherwise: String| match optional("content_type") {
-        Some(content_type) => format!("COALESCE({content_type}, {otherwise})"),
+        Some(content_type) => format!("COALESCE({{cut {content_type}}}, {otherwise})"),
         None => otherwise,
     };
     let text_type = (first == "o" && conditions.contains(&Condition::TypedText))
-        .then(|| format!("NULLIF({}, '')", column("content_type")));
+        .then(|| format!("NULLIF({{cut {}}}, '')", column("content_type")));
     Some(match (part, optional("payload_bytes"), is_binary) {
         ("text", _, false) => column("payload"),
         ("text", _, true) | ("bytes", None, false) => "NULL".to_owned(),

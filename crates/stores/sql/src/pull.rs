@@ -42,7 +42,7 @@ const COLUMNS: &str = "CASE WHEN i.{i.attempt} > 0 THEN 1 ELSE 0 END AS has_fail
 /// The aggregate waits for this row, and no worker has it.
 const HOLDS: &str = "i.{i.claim_token} IS NULL AND i.{i.lease_expires_at} > {now}";
 
-const LAST_ERROR: &str = "SELECT {readable i.{i.last_error}} FROM {inbox} i {unlocked} WHERE i.{i.id} = {?}";
+const LAST_ERROR: &str = "SELECT {readable {cut i.{i.last_error}}} FROM {inbox} i {unlocked} WHERE i.{i.id} = {?}";
 
 /// The claimed message that has been running, or abandoned, for the longest time.
 const OLDEST_CLAIM: &str = "SELECT {as_text i.{i.id}} {rows} {word processing} AND i.{i.claim_token} IS NOT NULL

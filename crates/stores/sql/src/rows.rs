@@ -13,7 +13,7 @@ use queuebox_core::{
     tables::Attributes,
 };
 
-use crate::{Applied, errors::Misconfigured, header_columns, payload, unreadable::Flaw};
+use crate::{Applied, errors::Misconfigured, header_columns, lengths::TOO_LARGE, payload, unreadable::Flaw};
 
 /// The values of a row, one after the other. `None` is NULL.
 pub trait Cells {
@@ -68,10 +68,10 @@ impl Content {
     /// of the columns before.
     pub fn read<C: Cells>(cells: &mut C, mut flaw: Flaw) -> Result<Self, C::Error> {
         Ok(Self {
-            attributes: Attributes::read(|column| cells.checked_text(column, &mut flaw))?,
+            attributes: Attributes::read(|column| short_text(cells, column, &mut flaw))?,
             headers: headers(cells, &mut flaw)?,
-            trace_parent: cells.checked_text("trace context", &mut flaw)?,
-            format: payload::declared(cells.checked_text("content type", &mut flaw)?),
+            trace_parent: short_text(cells, "trace context", &mut flaw)?,
+            format: payload::declared(short_text(cells, "content type", &mut flaw)?),
             flaw,
         })
     }
@@ -109,8 +109,11 @@ impl Content {
     }
 }
 
-/// What a poll reads instead of headers with more than [`BYTES_MAX`](queuebox_core::headers::BYTES_MAX).
-const TOO_LARGE: &str = "too large";
+/// A text of a message, which the statement may have cut.
+fn short_text<C: Cells>(cells: &mut C, column: &str, flaw: &mut Flaw) -> Result<Option<String>, C::Error> {
+    let text = cells.checked_text(column, flaw)?;
+    Ok(flaw.uncut(column, text))
+}
 
 /// NULL means no headers.
 fn headers<C: Cells>(cells: &mut C, flaw: &mut Flaw) -> Result<String, C::Error> {
@@ -125,21 +128,21 @@ fn headers<C: Cells>(cells: &mut C, flaw: &mut Flaw) -> Result<String, C::Error>
 /// `correlation_id`, `crashes`, `trace_parent`.
 pub fn push_row<C: Cells>(id: Uuid, cells: &mut C) -> Result<PushRow, C::Error> {
     let mut flaw = Flaw::default();
-    let mut required = |column| cells.checked_text(column, &mut flaw).map(|text| flaw.not_null(column, text));
+    let mut required = |column| short_text(cells, column, &mut flaw).map(|text| flaw.not_null(column, text));
     Ok(PushRow {
         id,
         source: required("source")?,
         idempotency_key: required("idempotency key")?,
-        aggregate_id: cells.checked_text("aggregate id", &mut flaw)?,
-        event_type: cells.checked_text("event type", &mut flaw)?,
-        topic: cells.checked_text("topic", &mut flaw)?,
+        aggregate_id: short_text(cells, "aggregate id", &mut flaw)?,
+        event_type: short_text(cells, "event type", &mut flaw)?,
+        topic: short_text(cells, "topic", &mut flaw)?,
         headers: headers(cells, &mut flaw)?,
-        correlation_id: cells.checked_text("correlation id", &mut flaw)?,
+        correlation_id: short_text(cells, "correlation id", &mut flaw)?,
         crashes: cells.int()?.unwrap_or_else(|| {
             flaw.note("number of crashes", "is NULL or no number");
             0
         }),
-        trace_parent: cells.checked_text("trace context", &mut flaw)?,
+        trace_parent: short_text(cells, "trace context", &mut flaw)?,
         unreadable: flaw.into_reason(),
     })
 }

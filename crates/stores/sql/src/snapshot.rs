@@ -19,6 +19,9 @@ use crate::{
 
 /// What the statements of one database depend on, besides names and optional columns.
 pub trait TableLayout: Clone + PartialEq + Send + Sync {
+    /// Its database.
+    const DIALECT: crate::Dialect;
+
     /// Fills the store's own placeholders.
     fn expand(&self, template: &str) -> String;
 
@@ -68,6 +71,7 @@ impl<L: TableLayout> Snapshot<L> {
             columns::list(&conditions, name, argument)
                 .or_else(|| optional::fragment(&conditions, name, argument))
                 .or_else(|| self.adaptations.fragment(name, argument))
+                .or_else(|| crate::lengths::fragment(L::DIALECT, name, argument))
         };
         self.names.render(&expand(&self.layout.expand(template), &shared), &conditions)
     }
@@ -161,6 +165,8 @@ mod tests {
     use crate::Quote;
 
     impl TableLayout for bool {
+        const DIALECT: crate::Dialect = crate::Dialect::Sqlite;
+
         fn expand(&self, template: &str) -> String {
             template.to_owned()
         }

@@ -2,7 +2,8 @@
 //!
 //! A statement is a template with placeholders, `{name}` or `{name argument}`. They are filled in this order:
 //! 1. the store's own [fragments](fragment), which its `template.rs` lists,
-//! 2. [lists of columns](crate::columns::list), [optional columns](crate::optional) and those of [`crate::adaptations`],
+//! 2. [lists of columns](crate::columns::list), [optional columns](crate::optional), and those of [`crate::adaptations`]
+//!    and `lengths.rs`,
 //! 3. [names of tables and columns](crate::names).
 //!
 //! A [conditional line](crate::conditions) is kept or dropped. Other braces stay as they are. Values are never part of a template:
@@ -30,10 +31,10 @@ pub fn fill(template: &str, texts: &[(&str, &str)]) -> String {
     expand(template, &|name, _| texts.iter().find(|(known, _)| *known == name).map(|(_, text)| (*text).to_owned()))
 }
 
-/// The one of `fragments` that has this name. `{1}`, `{2}` and `{3}` in it are its arguments, which ` | ` separates.
+/// The one of `fragments` that has this name. `{1}` to `{4}` in it are its arguments, which ` | ` separates.
 pub fn fragment(fragments: &[(&str, &str)], name: &str, arguments: &str) -> Option<String> {
     let (_, text) = fragments.iter().find(|(known, _)| *known == name)?;
-    let arguments: Vec<(&str, &str)> = ["1", "2", "3"].into_iter().zip(arguments.split(" | ")).collect();
+    let arguments: Vec<(&str, &str)> = ["1", "2", "3", "4"].into_iter().zip(arguments.split(" | ")).collect();
     Some(fill(text, &arguments))
 }
 

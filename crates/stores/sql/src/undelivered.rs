@@ -20,14 +20,14 @@ const BEGIN: &str = "SELECT u.state, u.topic, u.target, u.is_scheduled, COUNT(*)
 
 /// One of these for each state, since each has an index of its own.
 const OUTBOX: &str = "
-SELECT {word {state}} AS state, {readable o.{o.topic}} AS topic, {readable o.{o.destination}} AS target,
+SELECT {word {state}} AS state, {readable {cut o.{o.topic}}} AS topic, {readable {cut o.{o.destination}}} AS target,
        CASE WHEN o.{o.attempt} = 0 AND o.{o.crashes} = 0 AND o.{o.scheduled_at} > o.{o.created_at} AND o.{o.scheduled_at} > {now}
             THEN 1 ELSE 0 END AS is_scheduled,
        {as_number o.{o.sequence}} AS place, {as_text o.{o.id}} AS id
   FROM {outbox} o WHERE o.{o.state} = {word {state}}";
 
 const INBOX: &str = "
-SELECT {word {state}} AS state, {readable i.{i.topic}} AS topic, {readable i.{i.consumption}} AS target,
+SELECT {word {state}} AS state, {readable {cut i.{i.topic}}} AS topic, {readable i.{i.consumption}} AS target,
        CASE WHEN i.{i.attempt} = 0 AND i.{i.crashes} = 0 AND i.{i.scheduled_at} > i.{i.created_at} AND i.{i.scheduled_at} > {now}
             THEN 1 ELSE 0 END AS is_scheduled,
        {as_time i.{i.created_at}} AS place, {as_text i.{i.id}} AS id

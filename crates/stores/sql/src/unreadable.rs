@@ -8,7 +8,10 @@ use queuebox_core::{
     Lane, Uuid,
     message::{DeadCode, Payload, Position, RowVersion, unreadable},
     ports::outbox::FoundRow,
+    tables::TEXT_MAX,
 };
+
+use crate::lengths::is_cut;
 
 /// A column of text as it came from the database.
 pub type Text<'r> = Option<&'r [u8]>;
@@ -38,8 +41,14 @@ impl Flaw {
         self.0.get_or_insert_with(|| format!("the {column} {what}"));
     }
 
-    /// A text that may be NULL.
+    /// A text that may be NULL, and that the statement may have cut.
     pub fn text(&mut self, column: &str, text: Text<'_>) -> Option<String> {
+        let text = self.utf8(column, text);
+        self.uncut(column, text)
+    }
+
+    /// A text of any length that may be NULL.
+    pub fn utf8(&mut self, column: &str, text: Text<'_>) -> Option<String> {
         match std::str::from_utf8(text?) {
             Ok(text) => Some(text.to_owned()),
             Err(_) => {
@@ -47,6 +56,14 @@ impl Flaw {
                 lossy(text)
             }
         }
+    }
+
+    /// Notes a text that the statement has cut. A message must not be sent with a part of it.
+    pub(crate) fn uncut(&mut self, column: &str, text: Option<String>) -> Option<String> {
+        if text.as_deref().is_some_and(is_cut) {
+            self.note(&column.replace('_', " "), &format!("has more than {TEXT_MAX} characters"));
+        }
+        text
     }
 
     /// A text that must be there.
@@ -66,10 +83,10 @@ impl Flaw {
         self.0
     }
 
-    /// A key that is not text counts as none: its queue could not be asked for, so the row is read by its id.
+    /// A key that is not text or is cut counts as none: its queue could not be asked for, so the row is read by its id.
     pub fn key(&mut self, text: Text<'_>) -> Option<String> {
         let key = std::str::from_utf8(text?).inspect_err(|_| self.note("key", "is not UTF-8 text")).ok()?;
-        (!key.is_empty()).then(|| key.to_owned())
+        self.uncut("key", Some(key.to_owned())).filter(|key| !key.is_empty() && !is_cut(key))
     }
 
     /// The payload (`None` = NULL), unless something is wrong with the other columns.

@@ -51,7 +51,7 @@ const NO_ROWS: &str = "INSERT INTO {inbox} ({i.source}) SELECT NULL WHERE 0";
 const CHUNKS: [usize; 3] = [64, 8, 1];
 
 const STORED_MESSAGE: &str = "
-SELECT {i.id}, CAST(coalesce({i.payload}, '') AS BLOB), CAST(coalesce({i.headers}, '') AS BLOB), {i.last_error}
+SELECT {i.id}, CAST(coalesce({i.payload}, '') AS BLOB), CAST(coalesce({bounded_headers {i.headers}}, '') AS BLOB), {cut {i.last_error}}
   FROM {inbox} WHERE {i.source} = ?1 AND {i.idempotency_key} = ?2";
 
 /// What stands under the key, by the column's own idea of equality.
@@ -63,8 +63,8 @@ const WITH_ID: &str = "SELECT 1 FROM {inbox} WHERE {i.id} = ?1";
 /// Without stored statistics SQLite takes "state = …" for the narrowest condition and sorts all that is pending (measured by
 /// its plan), so the index is named where it is there.
 pub(crate) const WAITING: &str = "
-SELECT {i.id}, {i.source}, {i.idempotency_key}, {i.aggregate_id}, {i.event_type}, {i.topic}, {i.headers}, {i.correlation_id},
-       {i.crashes}, {i.trace_parent}, rowid
+SELECT {i.id}, {cut {i.source}}, {cut {i.idempotency_key}}, {cut {i.aggregate_id}}, {cut {i.event_type}}, {cut {i.topic}}, {bounded_headers {i.headers}}, {cut {i.correlation_id}},
+       {i.crashes}, {cut {i.trace_parent}}, rowid
   FROM {inbox}
        INDEXED BY {push_index} --if push_index
  WHERE {i.consumption} = 'push' AND {i.state} = 'pending' AND {i.scheduled_at} <= ?1

@@ -100,7 +100,7 @@ pub(crate) const RECOVER: &str = "UPDATE {outbox} AS o SET {o.crashes} = {o.cras
          ELSE {o.last_error} END,
        {o.scheduled_at} = ?1, {o.updated_at} = ?1, {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
      WHERE rowid IN ({abandoned} LIMIT 2000)
-    RETURNING {o.state}, {o.id}, {o.topic}, {o.key}, {o.destination}, {o.attempt}, {o.created_at}, {o.last_error}";
+    RETURNING {o.state}, {o.id}, {cut {o.topic}}, {cut {o.key}}, {cut {o.destination}}, {o.attempt}, {o.created_at}, {cut {o.last_error}}";
 
 /// The claimed rows and the oldest pending ones, up to the bound: their number, the oldest, and the longest due among them.
 /// A minimum over all pending rows would read the whole backlog, since no index knows `created_at`.

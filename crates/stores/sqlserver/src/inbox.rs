@@ -68,7 +68,7 @@ IF EXISTS (SELECT 1 FROM sys.triggers t WHERE t.parent_id = OBJECT_ID(N'{inbox}'
         THROW 50000, 'the inbox did not store a message; look for a trigger that skips inserts or deletes new rows', 1";
 
 const STORED_MESSAGE: &str = "
-SELECT i.{i.id}, i.{i.payload}, i.{i.headers}, i.{i.last_error}
+SELECT i.{i.id}, i.{i.payload}, {bounded_headers i.{i.headers}}, {cut i.{i.last_error}}
   FROM (SELECT CONVERT(NVARCHAR(255), ?1) AS source, CONVERT(NVARCHAR(255), ?2) AS name) k
   JOIN {inbox} i ON i.{i.source} = {text k.source} {is SOURCE} AND i.{i.idempotency_key} = {text k.name} {is IDEMPOTENCY_KEY}
 OPTION (MAXDOP 1)";
@@ -83,8 +83,8 @@ OPTION (FORCE ORDER, LOOP JOIN, MAXDOP 1)";
 /// In the order of `idx_inbox_push_pending`. `?3` are the lanes, `?4` the number of rows, `?5` those that are left out.
 pub(crate) const WAITING_ROWS: &str = "
 SELECT {is_live};
-SELECT TOP (?4) i.{i.id}, i.{i.source}, i.{i.idempotency_key}, i.{i.aggregate_id}, i.{i.event_type}, i.{i.topic}, i.{i.headers},
-       i.{i.correlation_id}, i.{i.crashes}, i.{i.trace_parent}, i.{i.scheduled_at}, i.{i.created_at}
+SELECT TOP (?4) i.{i.id}, {cut i.{i.source}}, {cut i.{i.idempotency_key}}, {cut i.{i.aggregate_id}}, {cut i.{i.event_type}}, {cut i.{i.topic}}, {bounded_headers i.{i.headers}},
+       {cut i.{i.correlation_id}}, i.{i.crashes}, {cut i.{i.trace_parent}}, i.{i.scheduled_at}, i.{i.created_at}
   FROM {inbox} i {read idx_inbox_push_pending}
  WHERE i.{i.consumption} = 'push' AND i.{i.state} = N'pending' AND i.{i.scheduled_at} <= SYSUTCDATETIME()
    AND (?3 = N'' OR SUBSTRING(?3, {i.lane} + 1, 1) = N'1')

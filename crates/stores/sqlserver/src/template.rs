@@ -205,6 +205,8 @@ impl Features {
 }
 
 impl TableLayout for Features {
+    const DIALECT: queuebox_sql::Dialect = queuebox_sql::Dialect::SqlServer;
+
     fn expand(&self, template: &str) -> String {
         let sql = expand(template, &|name, argument| self.fragment(name, argument));
         if self.key_type.is_some() { sql.replace("o.{o.key}", "LOWER(CONVERT(NVARCHAR(255), o.{o.key}))") } else { sql }
@@ -316,7 +318,7 @@ mod tests {
             .tables
             .amend(|found| *found = Features { key_type: Some("int"), header_columns, ..Features::default() });
         let sql = templates.render("{queues {whole} | {read} | {has_key}}");
-        assert!(sql.contains("o.[topic], LOWER(CONVERT(NVARCHAR(255), o.[key])), "), "{sql}");
+        assert!(sql.contains("o.[topic]), LOWER(CONVERT(NVARCHAR(255), o.[key])), "), "{sql}");
         assert!(sql.contains("WHERE [o].[key] = TRY_CONVERT(int, k.name) AND"), "{sql}");
         assert!(sql.contains("ELSE (SELECT TOP (1) CONVERT(NVARCHAR(4000), p.[id]) FROM [outbox] p"), "{sql}");
     }

@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use queuebox_core::{
     Fault,
     headers::{self, is_hop_by_hop},
-    ports::endpoints::Endpoint,
+    ports::endpoints::{Endpoint, JSON_MAX, SECRET_MAX},
     settings::Encoding,
     signature::{Part, Signatures},
     standard_headers::Protocol,
@@ -33,6 +33,9 @@ fn bad_row(code: &'static str, column: &str, problem: &str) -> Fault {
 
 pub(super) fn signing(signatures: &Arc<Signatures>, row: &Endpoint) -> Result<Signing, Fault> {
     let checked = |column, text: &str| match Keys::of(signatures, text) {
+        _ if text.len() > SECRET_MAX => {
+            Err(bad_row("endpoint_secret", column, &format!("must have at most {SECRET_MAX} bytes")))
+        }
         Err(form) => Err(bad_row("endpoint_secret", column, &format!("must be {form}"))),
         Ok(_) if text.is_empty() => Err(bad_row("endpoint_secret", column, "must not be empty")),
         Ok(_) => Ok(Secret::fixed(text)),
@@ -56,6 +59,9 @@ pub(super) struct OwnHeaders {
 impl OwnHeaders {
     /// Also takes the login out of the `url`.
     pub fn of(row: &Endpoint, url: &mut Url) -> Result<Self, Fault> {
+        if row.headers.as_ref().is_some_and(|json| json.len() > JSON_MAX) {
+            return Err(bad_row("endpoint_headers", "headers", &format!("must have at most {JSON_MAX} bytes as JSON")));
+        }
         let mut own = Self::default();
         if !url.username().is_empty() || url.password().is_some() {
             let login =

@@ -15,7 +15,6 @@ use super::{
 };
 use crate::client::{Client, ClientConfig, SendError, UrlError, lookups::BoundedLookups, progress::Progress, tls::Tls};
 
-const URL_BYTES_MAX: usize = 2_048;
 /// Connections that all endpoints together keep without a request.
 const IDLE_MAX: usize = 512;
 
@@ -107,7 +106,7 @@ impl Customers {
     }
 
     fn parse(&self, text: &str) -> Result<Url, Fault> {
-        if text.len() > URL_BYTES_MAX {
+        if text.len() > endpoints::URL_MAX {
             return Err(bad_url("must have at most 2048 bytes"));
         }
         let url = Url::parse(text).map_err(|_| bad_url("must be an absolute URL"))?;

@@ -131,3 +131,39 @@ async fn https_goes_through_a_tunnel() {
     assert_eq!(*lines.lock().unwrap(), [format!("CONNECT localhost:{} HTTP/1.1", behind.port())]);
     assert_eq!(receiver.shown.lock().unwrap().len(), 1);
 }
+
+#[tokio::test]
+async fn only_the_status_of_a_proxy_decides_about_its_tunnel() {
+    let authority = Authority::new();
+    let receiver = TlsReceiver::start(&authority.issue("localhost"), None).await;
+    let many_headers = format!("HTTP/1.1 200 OK\r\n{}\r\n", format!("Via: {}\r\n", "a".repeat(100)).repeat(200));
+    for (response, error) in [
+        ("HTTP/1.1 204 No Content\r\n\r\n", None),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: close\r\n\r\n", None),
+        ("HTTP/1.1 200 OK\r\nProxy agent : x\r\nVia: a\r\n b\r\n\r\n", None),
+        (&many_headers, None),
+        ("HTTP/1.0 502 Bad Gateway\r\n\r\n", Some("HTTP 502")),
+        ("HTTP/1.1 403 Forbidden\r\nContent-Length: 2\r\n\r\nno", Some("HTTP 403")),
+        ("SSH-2.0-OpenSSH\r\n\r\n", Some("invalid HTTP")),
+    ] {
+        let (behind, response) = (receiver.address, Arc::<str>::from(response));
+        let address = listen(move |mut stream| {
+            let response = response.clone();
+            async move {
+                read_request(&mut stream).await.unwrap();
+                let mut server = TcpStream::connect(behind).await.unwrap();
+                stream.write_all(response.as_bytes()).await.unwrap();
+                let _ = tokio::io::copy_bidirectional(&mut stream, &mut server).await;
+            }
+        })
+        .await;
+        let through_proxy = destination(&receiver.url(), |config| {
+            (config.proxy, config.tls.ca) = (proxy(address, "any"), Some(Secret::fixed(authority.pem())));
+        });
+        match (publish(&through_proxy).await, error) {
+            (Ok(()), None) => {}
+            (Err(fault), Some(error)) => assert!(fault.whole().contains(error), "{fault}"),
+            (result, _) => panic!("{result:?}, expected {error:?}"),
+        }
+    }
+}

@@ -47,7 +47,7 @@ impl MysqlStore {
         limit: u32,
     ) -> Result<Vec<HistoryRow>, Error> {
         let index = if self.tables.get().layout.has_indexes { "FORCE INDEX (idx_outbox_pending)" } else { "" };
-        let row = row_columns::<Self>(Scope::Outbox);
+        let row = row_columns::<Self>(Scope::Outbox, limit);
         let mut sql = format!("SELECT {row} FROM {{outbox}} o {index} WHERE o.{{o.state}} = ?");
         let mut args = Args::new().bind(state.as_str());
         if let Some(HistoryCursor { created_at: sequence, id }) = after {

@@ -33,7 +33,7 @@ const CLAIM: &str = "UPDATE {worker} w STRAIGHT_JOIN {as_read}
 /// Rows that bear our token already are ours: the reply of an earlier try may have been lost.
 const CLAIMED: &str = "SELECT o.{o.id} FROM {as_read} WHERE o.{o.state} = 'processing' AND o.{o.claim_token} = ? AND o.{o.lease_expires_at} > UTC_TIMESTAMP(6)";
 
-const EXPIRED: &str = "SELECT o.{o.sequence}, o.{o.crashes}, o.{o.parent_id}, o.{o.id}, CONCAT(o.{o.topic}), NULLIF(CONCAT(o.{o.key}), ''), o.{o.destination}, o.{o.attempt}, {us o.{o.created_at}}
+const EXPIRED: &str = "SELECT o.{o.sequence}, o.{o.crashes}, o.{o.parent_id}, o.{o.id}, {cut o.{o.topic}}, NULLIF({cut o.{o.key}}, ''), {cut o.{o.destination}}, o.{o.attempt}, {us o.{o.created_at}}
   FROM {outbox} o
        FORCE INDEX (idx_outbox_pending) --if indexes
  WHERE o.{o.state} = 'processing' AND (CAST(? AS UNSIGNED) >> {o.lane}) & 1 = 1

@@ -190,12 +190,13 @@ impl PostgresStore {
             Scope::Outbox => (OUTBOX_MATCH, OUTBOX_END),
             Scope::Inbox => (INBOX_MATCH, INBOX_END),
         };
-        let variant = if table == Scope::Inbox { 3 } else { way as u32 };
+        let shape = if table == Scope::Inbox { 3 } else { way as u32 };
+        let variant = shape + 4 * queuebox_core::ports::history::listed_error_max(search.limit) as u32;
         let sql = |name, text: &str| {
             self.variant(name, variant, || {
                 let (window, order) = window(table, way);
                 let is_listed = if way == Order::Message { "o.queuebox_is_listed" } else { "true" };
-                let row = row_columns::<Self>(table);
+                let row = row_columns::<Self>(table, search.limit);
                 let texts = [("row", row.as_str()), ("window", &window), ("order", order), ("is_listed", is_listed)];
                 (fill(text, &texts), self.conditions())
             })

@@ -51,9 +51,9 @@ const RECOVER: &str = "
       FROM expired e
      WHERE o.{o.id} = e.id AND o.{o.state} = 'processing'
        AND (o.{o.lease_expires_at} IS NULL OR o.{o.lease_expires_at} <= clock_timestamp())
-    RETURNING o.{o.id} AS id, o.{o.state} AS state, convert_to(o.{o.topic}::text, {encoding}) AS topic,
-              convert_to(nullif(o.{o.key}::text, ''), {encoding}) AS key, o.{o.attempt}::integer AS attempt,
-              o.{o.created_at} AS created_at, o.{o.parent_id} AS parent_id, o.{o.destination} AS destination
+    RETURNING o.{o.id} AS id, o.{o.state} AS state, convert_to({cut o.{o.topic}}, {encoding}) AS topic,
+              convert_to(nullif({cut o.{o.key}}, ''), {encoding}) AS key, o.{o.attempt}::integer AS attempt,
+              o.{o.created_at} AS created_at, o.{o.parent_id} AS parent_id, {cut o.{o.destination}} AS destination
 ), parents AS ( --if delete
     DELETE FROM {outbox} p --if delete
      WHERE p.{o.id} IN (SELECT parent_id FROM recovered WHERE state = 'dead') AND p.{o.state} = 'sent' --if delete

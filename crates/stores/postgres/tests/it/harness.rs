@@ -142,6 +142,11 @@ impl StoreHarness for PostgresHarness {
         ]
     }
 
+    async fn allow_any_length(&self, table: &str, column: &str) -> bool {
+        self.execute(&format!("ALTER TABLE {table} ALTER {column} TYPE text")).await;
+        true
+    }
+
     fn drop_identity(&self) -> String {
         "ALTER TABLE \"inbox\" DROP CONSTRAINT uq_inbox_source_idempotency".to_owned()
     }

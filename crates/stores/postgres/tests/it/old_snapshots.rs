@@ -51,6 +51,21 @@ async fn a_read_keeps_to_its_floors_and_to_the_end_of_its_scan() {
 }
 
 #[tokio::test]
+async fn the_floor_of_an_endpoint_hides_no_row_that_names_it() {
+    let h = PostgresHarness::start(Setup::default()).await;
+    h.execute(
+        "INSERT INTO outbox (topic, key, payload, destination, parent_id) SELECT 't', 'k', '1', d, p FROM (VALUES \
+         (NULL, NULL), ('a/1', gen_random_uuid()), ('a/1', NULL), ('a', NULL), (NULL, NULL)) AS rows(d, p)",
+    )
+    .await;
+    let store = h.open();
+    let queues = vec![KeyQueue { key: "k".into(), destination: Some("a/1".into()) }];
+    let read = Read { queues, queues_from: vec![5], ..scan(10) };
+    let polled = store.poll(&owner(&store).await, &[], Some(&read)).await.unwrap();
+    assert_eq!(Vec::from_iter(polled.queues[0].iter().map(|row| row.sequence)), [2, 3, 5]);
+}
+
+#[tokio::test]
 async fn a_slow_count_does_not_make_messages_older() {
     let h = PostgresHarness::start(Setup::default()).await;
     let store = h.open();

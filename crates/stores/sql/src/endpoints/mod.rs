@@ -15,12 +15,13 @@ use queuebox_core::{
     attempts::FailedAttempt,
     ports::{
         endpoints::{
-            By, Endpoint, EndpointTable, Endpoints, FailingEndpoint, FailureTime, KeyType, LIST_MAX, LogPage,
-            NoticeStage, NoticeState, SampledEndpoint, Topics,
+            By, Endpoint, EndpointTable, Endpoints, FOUND_MAX, FailingEndpoint, FailureTime, JSON_MAX, KeyType,
+            LIST_MAX, LogPage, NoticeStage, NoticeState, SECRET_MAX, SampledEndpoint, TOO_MANY_FOUND, Topics, URL_MAX,
         },
         insert::{Insert, NewMessage},
         schema::Finding,
     },
+    tables::TEXT_MAX,
 };
 use serde_json::json;
 
@@ -61,7 +62,7 @@ const NOTICES: &str = "
 SELECT {readable notice_id}, notice_stage, {readable last_failure} FROM {endpoint} WHERE scope = '{outbox_name}' AND ";
 
 const LOG: &str = "
-SELECT {o.id}, {readable {o.destination}}, {readable {o.failed_attempts}} FROM {outbox} {unlocked}
+SELECT {o.id}, {readable {o.destination}}, {readable {cut {o.failed_attempts}}} FROM {outbox} {unlocked}
  WHERE {o.destination} = {?} AND {o.parent_id} IS NOT NULL";
 
 const RETRIES: &str = "
@@ -81,22 +82,24 @@ pub fn table_name(dialect: Dialect, name: &str) -> String {
     }
 }
 
-/// Reads a column of any type as text.
-fn as_text(dialect: Dialect, column: &str) -> String {
+/// Reads a column of any type as text, up to one character more than `max`. So the reader can refuse a longer one.
+fn as_text(dialect: Dialect, column: &str, max: usize) -> String {
+    let text = format!("{{within {max} {column}}}");
     match dialect {
-        Dialect::Postgres | Dialect::Mysql => format!("{{readable {column}}}"),
-        Dialect::SqlServer => format!("CONVERT(NVARCHAR(MAX), {column})"),
-        Dialect::Sqlite => format!("CAST({column} AS TEXT)"),
+        Dialect::Postgres | Dialect::Mysql => format!("{{readable {text}}}"),
+        Dialect::SqlServer => text,
+        Dialect::Sqlite => format!("CAST({text} AS TEXT)"),
     }
 }
 
 /// Reads `id` or `tenant` as text.
 fn key_as_text(dialect: Dialect, column: &str, key_type: KeyType) -> String {
-    if key_type == KeyType::BinaryUuid { as_text(dialect, &format!("HEX({column})")) } else { as_text(dialect, column) }
+    let column = if key_type == KeyType::BinaryUuid { &format!("HEX({column})") } else { column };
+    as_text(dialect, column, TEXT_MAX)
 }
 
 fn topics_as_text(dialect: Dialect, table: &EndpointTable) -> String {
-    as_text(dialect, if table.has_array_of_topics { "to_json(topics)" } else { "topics" })
+    as_text(dialect, if table.has_array_of_topics { "to_json(topics)" } else { "topics" }, JSON_MAX)
 }
 
 /// The columns for [`EndpointRows`].
@@ -106,14 +109,17 @@ fn endpoint_columns(dialect: Dialect, table: &EndpointTable) -> String {
         key_as_text(dialect, "tenant", table.tenant),
         topics_as_text(dialect, table),
     );
-    let mut texts = ["url", "secret", "previous_secret"].map(|column| as_text(dialect, column)).to_vec();
+    let mut texts = [("url", URL_MAX), ("secret", SECRET_MAX), ("previous_secret", SECRET_MAX)]
+        .map(|(column, max)| as_text(dialect, column, max))
+        .to_vec();
     // SQLite would take an unknown name in double quotes for a text.
     let quote = if dialect == Dialect::Sqlite { Quote::Backtick } else { dialect.quote() };
-    texts.extend(table.headers_column.as_ref().map(|name| as_text(dialect, &quote.apply(name))));
+    texts.extend(table.headers_column.as_ref().map(|name| as_text(dialect, &quote.apply(name), JSON_MAX)));
     let texts = texts.join(", ");
     // SQL Server prints its older types with the name of the month.
     let is_converted = dialect == Dialect::SqlServer && table.has_plain_time;
-    let disabled_at = as_text(dialect, if is_converted { "CONVERT(DATETIME2, disabled_at)" } else { "disabled_at" });
+    let disabled_at =
+        as_text(dialect, if is_converted { "CONVERT(DATETIME2, disabled_at)" } else { "disabled_at" }, TEXT_MAX);
     format!("{id}, {tenant}, {texts}, {topics}, {disabled_at}, {{as_time {{now}}}}")
 }
 
@@ -197,7 +203,7 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
             Dialect::SqlServer => "NEWID()",
         };
         let (url, topics, name) =
-            (as_text(self.1, "url"), topics_as_text(self.1, table), table_name(self.1, &table.name));
+            (as_text(self.1, "url", URL_MAX), topics_as_text(self.1, table), table_name(self.1, &table.name));
         let id = key_as_text(self.1, "id", table.id);
         let query = format!(
             "SELECT {id}, {url}, COALESCE({topics}, '**') FROM {name} WHERE disabled_at IS NULL ORDER BY {random} {{limit {LIST_MAX}}}"
@@ -212,9 +218,19 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
     async fn find(&self, table: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault> {
         let select = |columns: &str| {
             let text = format!("SELECT {columns} FROM {} WHERE ", table_name(self.1, &table.name));
-            self.with_lookup(Self::statement(&text, Vec::new()), table, by, values)
+            let mut select = self.with_lookup(Self::statement(&text, Vec::new()), table, by, values);
+            // SQL Server takes a limit only behind an order.
+            let order = if self.1 == Dialect::SqlServer { " ORDER BY (SELECT NULL)" } else { "" };
+            select.push::<P>(&format!("{order} {{limit {}}}", FOUND_MAX + 1), []);
+            select
         };
         let fault = match self.0.rows(EndpointRows(table), select(&endpoint_columns(self.1, table))).await {
+            Ok(rows) if rows.len() > FOUND_MAX => {
+                return Err(Fault::refused(
+                    TOO_MANY_FOUND,
+                    format!("more than {FOUND_MAX} rows of {} match", table.name),
+                ));
+            }
             Ok(rows) => return Ok(rows),
             Err(fault) => fault,
         };

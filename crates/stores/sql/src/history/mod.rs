@@ -19,7 +19,6 @@ use queuebox_core::{
     },
 };
 
-pub(crate) use self::pages::{INBOX_ROW, OUTBOX_ROW};
 pub use self::{
     edit::edit,
     pages::{entry, page, place, row_columns, select, selection},

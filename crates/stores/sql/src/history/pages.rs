@@ -7,6 +7,7 @@ use queuebox_core::{
         Scope,
         history::{
             Direction, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, Select, Selected, headers_max,
+            listed_error_max,
         },
     },
 };
@@ -24,17 +25,17 @@ use crate::{
 const SELECTED_ROWS_MAX: u32 = 50_000;
 
 /// The columns of [`history_row`], for the outbox `o`.
-pub(crate) const OUTBOX_ROW: &str = "
-       o.{o.id}, o.{o.state}, {readable o.{o.topic}}, {readable o.{o.key}}, o.{o.destination}, o.{o.parent_id},
+const OUTBOX_ROW: &str = "
+       o.{o.id}, o.{o.state}, {readable {cut o.{o.topic}}}, {readable {cut o.{o.key}}}, {cut o.{o.destination}}, o.{o.parent_id},
        {as_number o.{o.sequence}}, {as_int o.{o.max_attempts}}, NULL, NULL, NULL, NULL,
-       {as_int o.{o.attempt}}, {as_int o.{o.crashes}}, o.{o.last_error}, {as_time o.{o.created_at}}, {as_time o.{o.scheduled_at}},
+       {as_int o.{o.attempt}}, {as_int o.{o.crashes}}, {first {error_max} o.{o.last_error}}, {as_time o.{o.created_at}}, {as_time o.{o.scheduled_at}},
        CASE WHEN o.{o.state} IN ({word sent}, {word dead}) THEN {as_time o.{o.updated_at}} END";
 
 /// The same for the inbox `i`.
-pub(crate) const INBOX_ROW: &str = "
-       i.{i.id}, i.{i.state}, i.{i.topic}, i.{i.aggregate_id}, NULL, NULL, NULL, NULL,
-       i.{i.source}, i.{i.idempotency_key}, i.{i.event_type}, i.{i.consumption},
-       {as_int i.{i.attempt}}, {as_int i.{i.crashes}}, i.{i.last_error}, {as_time i.{i.created_at}}, {as_time i.{i.scheduled_at}},
+const INBOX_ROW: &str = "
+       i.{i.id}, i.{i.state}, {cut i.{i.topic}}, {cut i.{i.aggregate_id}}, NULL, NULL, NULL, NULL,
+       {cut i.{i.source}}, {cut i.{i.idempotency_key}}, {cut i.{i.event_type}}, i.{i.consumption},
+       {as_int i.{i.attempt}}, {as_int i.{i.crashes}}, {first {error_max} i.{i.last_error}}, {as_time i.{i.created_at}}, {as_time i.{i.scheduled_at}},
        {as_time i.{i.processed_at}}";
 
 /// The first further columns of [`history_entry`], for the table `{t}`. The parameters are the largest payload, twice, and
@@ -45,13 +46,13 @@ const CONTENT: &str = "
        CASE WHEN {binary_size {payload_bytes {t}}} <= {?} THEN {binary {payload_bytes {t}}} END,
        CASE WHEN {document_size {payload_text {t}}} <= {?} THEN {document {payload_text {t}}} END,
        CASE WHEN {document_size {t}.{{t}.headers}} <= {?} THEN {document {t}.{{t}.headers}} END,
-       {readable {t}.{{t}.trace_parent}},";
+       {readable {cut {t}.{{t}.trace_parent}}},";
 
 /// The last ones. Headers that are too large to be sent, even as UTF-16, get no columns.
 const OUTBOX_DETAILS: &str = "
-       COALESCE({document o.{o.failed_attempts}}, ''), --if o.failed_attempts
+       COALESCE({document {cut o.{o.failed_attempts}}}, ''), --if o.failed_attempts
        NULL, --unless o.failed_attempts
-       {attributes {readable o.{o.*}}},
+       {attributes {readable {cut o.{o.*}}}},
        CASE WHEN COALESCE({document_size o.{o.headers}}, 0) <= 2097152 THEN {document ({copied_headers o})} END --if header_columns
        NULL --unless header_columns
 ";
@@ -60,9 +61,10 @@ const INBOX_DETAILS: &str = "
        NULL, {attributes NULL}, NULL
 ";
 
-/// Returns the columns of [`history_row`] as a template for this store.
-pub fn row_columns<P: Portable>(table: Scope) -> String {
-    in_dialect::<P>(if table == Scope::Outbox { OUTBOX_ROW } else { INBOX_ROW })
+/// Returns the columns of [`history_row`] as a template for this store, for a statement that reads this many rows.
+pub fn row_columns<P: Portable>(table: Scope, rows: u32) -> String {
+    let columns = if table == Scope::Outbox { OUTBOX_ROW } else { INBOX_ROW };
+    in_dialect::<P>(&fill(columns, &[("error_max", &listed_error_max(rows).to_string())]))
 }
 
 /// The rows that a filter matches, in the order of a number and their id.
@@ -131,7 +133,7 @@ pub async fn page<S: HistoryStore>(
     let listing = Listing::new(store, table, filter, is_by_sequence);
     let (than, order) = if direction == Direction::OldestFirst { ('>', "ASC") } else { ('<', "DESC") };
     let after = after.map(|cursor| Place { number: cursor.created_at, id: cursor.id });
-    let mut statement = listing.statement::<S>(&row_columns::<S>(table), than, after);
+    let mut statement = listing.statement::<S>(&row_columns::<S>(table, limit), than, after);
     // MySQL takes the order from the index of the delivery log only without the id. That index has no ties, because a
     // message has one copy for an endpoint.
     let is_one_log = is_by_sequence
@@ -151,7 +153,8 @@ pub async fn entry<S: HistoryStore>(
 ) -> Result<Option<HistoryEntry>, Fault> {
     find_new_columns(store).await?;
     let (name, alias) = name_and_alias(table);
-    let (row, details) = if table == Scope::Outbox { (OUTBOX_ROW, OUTBOX_DETAILS) } else { (INBOX_ROW, INBOX_DETAILS) };
+    let row = row_columns::<S>(table, 1);
+    let details = if table == Scope::Outbox { OUTBOX_DETAILS } else { INBOX_DETAILS };
     let content = fill(CONTENT, &[("t", alias)]);
     let text = format!(
         "SELECT {row},{content}{details}  FROM {name} {alias} {{committed}} WHERE {} = {{?}}",

@@ -22,7 +22,7 @@ SELECT {address {t}}, {t}.{{t}.id}, {as_time {sorted_at}}, {as_time {aged_at}}{r
  WHERE {in_state}";
 
 const ROUTED: &str = ", CASE WHEN {key o.{o.key}} LIKE '_%' AND {can_block} THEN 1 ELSE 0 END,
-       {readable o.{o.topic}}, {readable o.{o.destination}}, CASE WHEN o.{o.parent_id} IS NULL THEN 0 ELSE 1 END";
+       {readable {cut o.{o.topic}}}, {readable {cut o.{o.destination}}}, CASE WHEN o.{o.parent_id} IS NULL THEN 0 ELSE 1 END";
 
 /// The `CASE` leaves the planner no other index than that of the addresses.
 const DUE_ROWS: &str = "{rows} AND CASE WHEN {in_state} AND {aged_at} < {?} THEN 1 END = 1";

@@ -84,7 +84,7 @@ impl Order {
 
 impl SqliteStore {
     pub(super) async fn look_for(&self, table: Scope, search: &Search) -> Result<SearchResult, Fault> {
-        let columns = row_columns::<Self>(table);
+        let columns = row_columns::<Self>(table, search.limit);
         let (from, t) = name_and_alias(table);
         let (state, created, id, sequence, is_meant) = match table {
             Scope::Outbox => ("{o.state}", "{o.created_at}", "{o.id}", "w.{o.sequence}", OUTBOX_MATCH),

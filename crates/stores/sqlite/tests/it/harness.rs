@@ -198,6 +198,15 @@ impl<const RENAMED: bool> StoreHarness for Harness<RENAMED> {
         Some("CAST(x'22ff22' AS TEXT)")
     }
 
+    async fn allow_any_length(&self, _: &str, _: &str) -> bool {
+        // The new table makes other connections read the schema again.
+        let without_limits = "PRAGMA writable_schema = ON;
+            UPDATE sqlite_schema SET sql = replace(sql, 'CHECK (length(', 'CHECK (0 * length(') WHERE type = 'table';
+            PRAGMA writable_schema = RESET; CREATE TABLE changed (a); DROP TABLE changed";
+        self.execute(without_limits).await;
+        true
+    }
+
     fn drop_identity(&self) -> String {
         "DROP INDEX uq_inbox_source_idempotency".to_owned()
     }

@@ -53,7 +53,7 @@ DELETE p --if delete
   FROM {outbox} p WITH (ROWLOCK) --if delete
  WHERE p.{o.id} IN (SELECT o.{o.parent_id} FROM @found f JOIN {outbox} o ON o.{o.id} = f.id WHERE o.{o.state} = N'dead') AND p.{o.state} = N'sent' --if delete
    AND NOT EXISTS (SELECT 1 FROM {outbox} c WHERE c.{o.parent_id} = p.{o.id} AND c.{o.state} IN (N'pending', N'processing')); --if delete
-SELECT o.{o.state}, o.{o.id}, o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.attempt}, o.{o.created_at}
+SELECT o.{o.state}, o.{o.id}, {cut o.{o.topic}}, {cut o.{o.key}}, {cut o.{o.destination}}, o.{o.attempt}, o.{o.created_at}
   FROM @found f JOIN {outbox} o ON o.{o.id} = f.id ORDER BY o.{o.sequence};{commit}
 SELECT l.lane, COUNT(*)
   FROM (SELECT {o.lane} AS lane FROM {outbox} o {read idx_outbox_processing}

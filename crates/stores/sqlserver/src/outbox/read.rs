@@ -38,13 +38,12 @@ use crate::{
 };
 
 /// What every part reads of a row.
-pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {o.lane}, o.{o.topic}, o.{o.key}, o.{o.destination}, o.{o.parent_id}, o.{o.attempt}, o.{o.crashes},
+pub(crate) const FOUND: &str = "o.{o.id}, o.{o.sequence}, {o.lane}, {cut o.{o.topic}}, {cut o.{o.key}}, {cut o.{o.destination}}, o.{o.parent_id}, o.{o.attempt}, o.{o.crashes},
        {due_at o}, o.{o.created_at}";
 
 /// The rest, for rows that are to be published. Payloads of more than `?1` bytes are fetched later, once it is known that they fit.
-pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {attributes o.{o.*}},
-       CASE WHEN DATALENGTH(o.{o.headers}) > 1048576 AND LEN(CONVERT(NVARCHAR(MAX), o.{o.headers})) > 1048576 THEN N'too large'
-            ELSE CONVERT(NVARCHAR(MAX), o.{o.headers}) END, o.{o.trace_parent}, {payload_format o},
+pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {attributes {cut o.{o.*}}},
+       {bounded_headers o.{o.headers}}, {cut o.{o.trace_parent}}, {payload_format o},
        DATALENGTH(o.{o.payload}), CONVERT(NVARCHAR(MAX), CASE WHEN DATALENGTH(o.{o.payload}) <= ?1 THEN o.{o.payload} END), --unless binary_payload
        CONVERT(BIGINT, NULL), CONVERT(NVARCHAR(MAX), NULL), --if binary_payload
        DATALENGTH({bytes o}), CASE WHEN DATALENGTH({bytes o}) <= ?1 / 2 THEN {bytes o} END
