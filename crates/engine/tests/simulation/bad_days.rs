@@ -88,6 +88,31 @@ async fn old_snapshot_makes_a_read_no_longer_and_hides_no_row() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn scheduled_rows_make_a_read_no_longer_and_keep_their_place() {
+    let (world, _victims) = World::new(plan(WITH_LISTS, false));
+    let database = &world.database;
+    let in_seconds = |count: i64| Row { scheduled_at: database.now() + count * 1_000_000, ..message(database) };
+    let reminder = commit(database, in_seconds(60));
+    database.commit((0..2_000).map(|_| in_seconds(86_400)).collect());
+    let _worker = start(&world, 0, 0);
+    let stream = async |count| {
+        for _ in 0..count {
+            assert_sent_within(seconds(1), database, commit(database, message(database))).await;
+            let Row { state, scheduled_at, .. } = *database.lock().find(reminder).unwrap();
+            assert!(state == State::Sent || scheduled_at > database.now() - 1_000_000, "the reminder was overtaken");
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    stream(50).await;
+    database.lock().passed = 0;
+    stream(100).await;
+    let passed = database.lock().passed;
+    assert!(passed < 100 * 40, "100 reads passed {passed} rows");
+    stream(200).await;
+    assert_eq!(database.lock().find(reminder).unwrap().state, State::Sent);
+}
+
+#[tokio::test(start_paused = true)]
 async fn slow_read_under_an_old_snapshot_is_not_repeated() {
     let (world, _victims) = World::new(plan(Weather { old_snapshot: true, ..WITH_LISTS }, false));
     let database = &world.database;

@@ -1,4 +1,5 @@
-//! Lets the read of a queue skip the dead rows that an old snapshot keeps at its front.
+//! Lets the read of a queue skip what lies before its front: rows that are merely scheduled, and the dead rows that an old
+//! snapshot keeps.
 //!
 //! > A queue has no row below its floor, or the poll that reads from there shows such a row.
 //!
@@ -8,13 +9,17 @@
 //!
 //! A row that a manual `UPDATE` makes pending without a new `scheduled_at` joins its queue when the sweep finds it.
 //! A dead letter that holds its key keeps its place in any case, because no floor is raised above it.
+//!
+//! The queues of endpoints share the floor of their Destination, which is only about the rows that name no endpoint.
+
+use std::borrow::Cow;
 
 use queuebox_core::{
     message::OutboxRow,
     ports::outbox::{FoundRow, KeyQueue, Polled, Read},
 };
 
-use super::{Queues, stored_group};
+use super::Queues;
 use crate::outbox::scheduler::{
     Map,
     message::{Holder, Message, QueueId},
@@ -27,6 +32,14 @@ struct Floor {
     sequence: i64,
     /// The highest number of the queue whose outcome was written.
     written: i64,
+}
+
+/// The queue whose floor applies to this one.
+fn owner_of_floor(queue: &KeyQueue) -> Cow<'_, KeyQueue> {
+    match queue.destination_of_endpoint() {
+        Some(name) => Cow::Owned(KeyQueue { key: queue.key.clone(), destination: Some(name.into()) }),
+        None => Cow::Borrowed(queue),
+    }
 }
 
 #[derive(Default)]
@@ -44,7 +57,7 @@ impl Floors {
     /// Returns where to read each of these queues from, or nothing if all are read from their fronts.
     pub fn begin_read(&mut self, queues: &[KeyQueue]) -> Vec<i64> {
         self.is_read_outdated = false;
-        let floor = |queue| self.of_queues.get(queue).map_or(i64::MIN, |floor| floor.sequence);
+        let floor = |queue| self.of_queues.get(&*owner_of_floor(queue)).map_or(i64::MIN, |floor| floor.sequence);
         if self.of_queues.is_empty() { Vec::new() } else { queues.iter().map(floor).collect() }
     }
 
@@ -53,6 +66,7 @@ impl Floors {
         if from.is_none_or(|from| from == i64::MIN) {
             return true;
         }
+        let queue = &*owner_of_floor(queue);
         // What has made a finished row pending again may have done the same below the floor.
         let is_new = |floor: &Floor| rows.first().is_none_or(|first| first.sequence > floor.written);
         let is_front = self.of_queues.get(queue).is_some_and(is_new);
@@ -62,11 +76,11 @@ impl Floors {
         is_front
     }
 
-    /// The queues of stored groups get no floor, because a row that is not copied yet does not tell which it is in.
     pub fn raise(&mut self, queue: &KeyQueue, sequence: i64) {
+        let queue = &*owner_of_floor(queue);
         if let Some(floor) = self.of_queues.get_mut(queue) {
             floor.sequence = sequence;
-        } else if self.of_queues.len() < FLOORS_MAX && stored_group(queue.destination.as_deref()).is_none() {
+        } else if self.of_queues.len() < FLOORS_MAX {
             self.of_queues.insert(queue.clone(), Floor { sequence, written: i64::MIN });
         }
     }

@@ -49,6 +49,8 @@ const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// The scan for due rows goes back to the oldest open transaction, which may be a replay. A longer one ends all floors.
 /// Two reads without floors must take less than this, or none is set again.
 const REACH_MAX: Duration = Duration::from_secs(60);
+/// Queues get floors once a step of a scan has found this many rows with a key that are merely scheduled.
+const MANY_SCHEDULED: usize = 32;
 
 struct Running {
     scan: Scan,
@@ -89,6 +91,8 @@ pub struct Search {
     is_sweep_long: bool,
     sweep_began: Instant,
     due: DueRows,
+    /// Reads from the fronts of queues may pass many scheduled rows.
+    has_many_scheduled: bool,
     /// Rows that have got their destination since the last read began.
     just_routed: Vec<FoundRow>,
     running: Option<Running>,
@@ -120,6 +124,7 @@ impl Search {
             is_sweep_long: false,
             sweep_began: now,
             due: DueRows::new(now),
+            has_many_scheduled: false,
             just_routed: Vec::new(),
             running: None,
             turn: 0,
@@ -295,11 +300,11 @@ impl Search {
         self.commits.ask(self.running.as_ref().is_some_and(|running| running.is_urgent), now)
     }
 
-    /// Under an old snapshot, returns the sequence number below which a row can only join its queue by coming due. The
-    /// scan for due rows then goes back far enough to show each such row.
+    /// Under an old snapshot or with many scheduled rows, returns the sequence number below which a row can only join its
+    /// queue by coming due. The scan for due rows then goes back far enough to show each such row.
     pub fn highest_floor(&mut self, now: Instant) -> Option<i64> {
-        let committed = self.commits.kept_rows().and(self.commits.committed_until());
-        let committed = committed.filter(|mark| now < mark.at + REACH_MAX);
+        let needs_floors = self.has_many_scheduled || self.commits.kept_rows().is_some();
+        let committed = self.commits.committed_until().filter(|mark| needs_floors && now < mark.at + REACH_MAX);
         let sees_replays = self.due.reach_back(committed.map(|mark| mark.at));
         committed.filter(|_| sees_replays).map(|mark| mark.sequence)
     }
@@ -307,6 +312,9 @@ impl Search {
     /// Takes what a poll says about open transactions, routed rows and due rows. Returns whether more rows are due.
     pub fn polled(&mut self, read: &Read, polled: &Polled, writers: Option<Writers>, now: Instant) -> bool {
         self.commits.answered(writers, now);
+        let scheduled = polled.scanned.iter().filter(|row| row.key.is_some() && row.joins_later()).count();
+        let has_none_left = read.due.is_some() && polled.next_due_in_us.is_none();
+        self.has_many_scheduled = (self.has_many_scheduled && !has_none_left) || scheduled >= MANY_SCHEDULED;
         let routed = polled.scanned.iter().chain(&polled.due).filter(|row| row.destination.is_some());
         self.routed_until = routed.map(|row| row.position.sequence).fold(self.routed_until, i64::max);
         read.due.is_some_and(|scan| self.due.scanned(scan, &polled.due, polled.due_until, polled.next_due_in_us, now))
