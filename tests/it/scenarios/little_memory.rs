@@ -4,6 +4,7 @@ use futures::future::join_all;
 use queuebox_testkit::{self as testkit, Process};
 use serde_json::{Value, json};
 
+use super::endpoints;
 use crate::support::{Kind, PATIENCE, Worker, World, number, on_every_database, text};
 
 async fn start(kind: Kind, max_body_size: &str) -> (World, Worker) {
@@ -89,6 +90,18 @@ async fn piped_manifests_get_large_bodies_with_the_variables_of_the_warning_on_s
     let worker = start_by(&world, &format!("{join} && exec env {variables} {piped}")).await;
     assert_eq!(post(&worker, 0..1, "identity", &body(12 << 20)).await, 1);
     delivers(world, worker, 1).await;
+}
+
+#[tokio::test]
+async fn copies_of_a_large_message_reach_their_endpoints_on_sqlite() {
+    let world = endpoints::with_printed_table(World::on(Kind::Sqlite).await.lease("5m")).await;
+    for id in ["a1", "a2"] {
+        endpoints::add(&world, id, "a").await;
+    }
+    world.db.insert(endpoints::message("a", 1)).await;
+    world.db.execute("UPDATE outbox SET payload = json_quote(hex(zeroblob(7900000)))").await;
+    let worker = start_in(&world).await;
+    delivers(world, worker, 3).await;
 }
 
 #[tokio::test]
@@ -203,6 +216,26 @@ async fn many_looks_at_the_largest_message_end_no_worker_on_postgres() {
     world.db.execute(&format!("UPDATE outbox SET payload = {dense}")).await;
     let page = size(format!("/console/messages/outbox/{id}")).await;
     assert!(page.is_ok_and(|size| size > 100_000), "{}", worker.process.output());
+    assert!(worker.process.terminate(PATIENCE).await.success(), "{}", worker.process.output());
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn many_lists_of_long_errors_end_no_worker_on_postgres() {
+    let world =
+        World::on(Kind::Postgres).await.lease("5m").relay(json!({ "admin": { "enabled": true, "insecure": true } }));
+    world.migrate().await;
+    let dead_letters = "INSERT INTO outbox (topic, key, payload, state, last_error)
+        SELECT 'order', n, '{}', 'dead', 'attempts: ' || repeat('失敗', 5000) FROM generate_series(1, 11000) n";
+    world.db.execute(dead_letters).await;
+    let worker = start_in(&world).await;
+    for path in ["/console/messages?topic=order", "/admin/outbox?limit=1000"] {
+        let answers = join_all((0..8).map(|_| worker.get(path))).await;
+        // On a busy machine, a request may get no turn in time.
+        let (served, others): (Vec<_>, Vec<_>) = answers.iter().partition(|answer| answer.status == 200);
+        assert!(served.len() >= 4, "{path}: {}", worker.process.output());
+        assert!(others.iter().all(|it| it.body.contains("busy with 4 other")), "{path}: {}", worker.process.output());
+    }
     assert!(worker.process.terminate(PATIENCE).await.success(), "{}", worker.process.output());
     world.finish().await;
 }

@@ -1,7 +1,7 @@
-//! Makes the allocators return large blocks to the system, for large webhooks on SQLite.
+//! Makes the allocators return large blocks to the system, for large messages on SQLite.
 //!
 //! SQLite uses the allocator of the C library, and the worker has its own. Each keeps freed blocks that the other cannot
-//! use, and the C library does so for each connection. That doubles the memory for large webhooks. Both read their
+//! use, and the C library does so for each connection. That doubles the memory for large messages. Both read their
 //! settings from the environment when the process starts, and only unsafe code could change them later.
 
 use std::{env, io, os::unix::process::CommandExt, process::Command};
@@ -43,7 +43,8 @@ pub(super) fn fit_without_settings(relay: &mut Relay, limit: u64) {
 /// Returns the [`SETTINGS`] that the Relay needs and this process lacks.
 fn missing_settings(relay: &Relay, limit: u64) -> Vec<(&'static str, &'static str)> {
     let is_sqlite = matches!(relay.database.server, DatabaseServer::Sqlite { .. });
-    let are_needed = is_sqlite && memory_limit::is_large_body(relay.inbox.max_body_bytes, limit);
+    let largest = relay.inbox.max_body_bytes.max(relay.outbox.max_payload_bytes);
+    let are_needed = is_sqlite && memory_limit::is_large_body(largest, limit);
     SETTINGS.into_iter().filter(|(name, _)| are_needed && env::var_os(name).is_none()).collect()
 }
 

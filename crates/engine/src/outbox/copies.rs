@@ -9,7 +9,7 @@
 
 use queuebox_core::{
     Uuid,
-    message::OutboxRow,
+    message::{OutboxRow, Payload},
     ports::{endpoints::endpoint_of, outbox::Child},
 };
 
@@ -46,6 +46,16 @@ pub fn children(destinations: &[String], sent: SentBefore, mut random: impl FnMu
 pub fn without_subscriber(destination: &str, random: [u8; 16]) -> Child {
     let id = uuid::Builder::from_random_bytes(random).into_uuid();
     Child { id, destination: destination.to_owned(), has_no_subscriber: true }
+}
+
+/// The bytes of payload and headers that each copy of a row gets.
+pub(super) fn size(row: &OutboxRow) -> u64 {
+    let payload = match &row.payload {
+        Payload::Loaded(bytes) => bytes.len() as u64,
+        Payload::TooLarge(bytes) => *bytes,
+        _ => 0,
+    };
+    payload + row.headers.len() as u64
 }
 
 /// The id under which the row `id` is sent.

@@ -294,14 +294,7 @@ impl Publisher {
                 return Err(Failure::Dead(DeadCode::Refused, queuebox_core::message::unreadable(&reason).into()));
             }
             Payload::TooLarge(size) => {
-                let max = self.relay.outbox.max_payload_bytes;
-                let advice = if max == MemoryLimit::current().payload_max() {
-                    "the memory limit of the worker allows no more; raise that, or send a reference instead of the data"
-                } else {
-                    "increase it, or send a reference instead of the data"
-                };
-                let why = format!("the payload has {size} bytes, but outbox.maxPayloadSize is {max}: {advice}");
-                return Err(Failure::Dead(DeadCode::Refused, why.into()));
+                return Err(Failure::Dead(DeadCode::Refused, too_large(&self.relay, size).into()));
             }
         };
         let mut headers = headers::parse(&row.headers).map_err(Failure::Attempt)?;
@@ -491,4 +484,15 @@ fn status_class<T>(kind: &str, outcome: &Result<T, Fault>) -> Option<&'static st
 fn trace_context(column: &str) -> Option<&str> {
     let context = column.lines().find_map(|line| line.strip_prefix("traceparent=")).unwrap_or(column);
     Some(context).filter(|context| !context.contains(char::is_control))
+}
+
+/// Why a payload of this size is refused.
+pub(super) fn too_large(relay: &RelayConfig, size: u64) -> String {
+    let max = relay.outbox.max_payload_bytes;
+    let advice = if max == MemoryLimit::current().payload_max() {
+        "the memory limit of the worker allows no more; raise that, or send a reference instead of the data"
+    } else {
+        "increase it, or send a reference instead of the data"
+    };
+    format!("the payload has {size} bytes, but outbox.maxPayloadSize is {max}: {advice}")
 }

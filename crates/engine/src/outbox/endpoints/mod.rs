@@ -26,7 +26,7 @@ use queuebox_core::{
     message::{DeadCode, OutboxRow},
     ports::{
         Store,
-        endpoints::{By, Endpoint, EndpointTable, Recipient, endpoint_of},
+        endpoints::{By, Endpoint, EndpointTable, FOUND_MAX, Recipient, TOO_MANY_FOUND, endpoint_of},
     },
     routing::Router,
     settings::EndpointsFrom,
@@ -40,7 +40,8 @@ pub use self::{
     reports::LookupState,
 };
 use super::{
-    publish::render_with,
+    copies,
+    publish::{render_with, too_large},
     routing::Candidates,
     scheduler::{Decision, Failure},
 };
@@ -56,6 +57,8 @@ const CACHED_FOR: Duration = Duration::from_millis(1_500);
 const CHARACTERS_MAX: usize = 255;
 /// The copies of one message share a lane and are read past each other, so many more would delay other tenants.
 const SUBSCRIBERS_MAX: usize = 2_500;
+/// One statement makes all copies of a message, and other messages cannot be routed meanwhile.
+const COPIED_BYTES_MAX: u64 = 128 << 20;
 const NOT_FOUND: &str = "its endpoint was deleted, or belongs to another tenant now";
 const NEVER_FOUND: &str = "this worker has found neither its endpoint nor any other; check the table and the tenant of \
                            endpointsFrom, then replay the message";
@@ -180,7 +183,20 @@ impl Directories {
         }
     }
 
+    /// Why no destination can be sent this row, if that is known from its read.
+    fn refusal_of(&self, row: &OutboxRow) -> Option<String> {
+        match &row.payload {
+            Payload::TooLarge(size) => Some(too_large(&self.relay, *size)),
+            Payload::Unreadable(reason) => Some(unreadable(reason)),
+            _ => None,
+        }
+    }
+
     async fn recipients(&self, names: &[String], row: &OutboxRow) -> Decision {
+        // Each copy would be refused for the same reason. But only a dead copy can hold the key of its endpoint.
+        if let Some(why) = self.refusal_of(row).filter(|_| !names.iter().any(|name| self.relay.holds_keys_at(name))) {
+            return Decision::Dead(DeadCode::Refused.because(&why));
+        }
         if let Err(decision) = self.refuse_misaddressed(names, row).await {
             return decision;
         }
@@ -228,6 +244,9 @@ impl Directory {
         let no_tenant = |why: String| Decision::Dead(DeadCode::NoTenant.because(&why));
         let tenant = tenant_of(&self.settings, row).map_err(no_tenant)?;
         self.look_up_for(row, By::Tenant, &tenant).await.map_err(|fault| match fault.class {
+            Class::Refused if fault.code == TOO_MANY_FOUND => Decision::Dead(DeadCode::TooManyEndpoints.because(&format!(
+                "its tenant has more than {FOUND_MAX} endpoints, including disabled ones; delete some, then replay it"
+            ))),
             Class::Refused => no_tenant(format!("cannot look up its tenant: {}", fault.whole())),
             _ => Decision::Postponed,
         })
@@ -245,12 +264,8 @@ impl Directory {
         let mut subscribers: Vec<_> = current.filter(|it| it.topics.may_include(&row.topic)).cloned().collect();
         // A view may have an endpoint once for each of its subscriptions.
         subscribers.dedup_by(|a, b| a.id == b.id);
-        if subscribers.len() > SUBSCRIBERS_MAX {
-            return Err(Decision::Dead(DeadCode::TooManyEndpoints.because(&format!(
-                "{} endpoints of its tenant subscribe to it, but the limit is {SUBSCRIBERS_MAX}; delete some, then replay it",
-                subscribers.len()
-            ))));
-        }
+        refuse_too_many(subscribers.len(), copies::size(row))
+            .map_err(|why| Decision::Dead(DeadCode::TooManyEndpoints.because(&why)))?;
         self.reports.lock().matched(row.id, !subscribers.is_empty());
         self.count(if subscribers.is_empty() { "no_subscriber" } else { "matched" });
         Ok(subscribers)
@@ -309,6 +324,22 @@ impl Directory {
         self.find(By::Id, Vec::new()).await?;
         self.probe_network().await
     }
+}
+
+/// Fails if a message of this size has more subscribers than it may get copies.
+fn refuse_too_many(subscribers: usize, bytes: u64) -> Result<(), String> {
+    let found = format!("{subscribers} endpoints of its tenant subscribe to it");
+    if subscribers > SUBSCRIBERS_MAX {
+        return Err(format!("{found}, but the limit is {SUBSCRIBERS_MAX}; delete some, then replay it"));
+    }
+    if bytes.saturating_mul(subscribers as u64) > COPIED_BYTES_MAX {
+        let (limit, each) = (COPIED_BYTES_MAX >> 20, COPIED_BYTES_MAX / subscribers as u64);
+        return Err(format!(
+            "{found}, and copies of its {bytes} bytes would exceed {limit} MiB; correct it to at most {each} bytes, \
+             then replay it"
+        ));
+    }
+    Ok(())
 }
 
 /// The tenant of a message, or why it has none.

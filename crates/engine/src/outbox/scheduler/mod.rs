@@ -198,7 +198,8 @@ impl Scheduler {
             self.release_drained_lanes();
         }
         self.queues.adapt_capacity(now);
-        if self.router.decisions_are_due(now) {
+        let has_new_room = self.router.waits_for_room() && self.writes.room_for_copies().is_unused();
+        if self.router.decisions_are_due(now) || has_new_room {
             self.write_decisions(now);
         }
         let router = Holder::Router;
@@ -337,7 +338,7 @@ impl Scheduler {
     fn write_stage(&mut self, row: FoundRow, stage: Option<Stage>, now: Instant) {
         let Some(stage) = stage.and_then(|stage| self.unless_withheld(&row, stage, now)) else { return };
         match &stage {
-            Stage::Route(_) | Stage::Drop(_) => self.writes.add_routing(row.position.id, &stage),
+            Stage::Route(_) | Stage::Drop(_) => self.writes.add_routing(row.position.id),
             _ => self.writes.add_outcome(row.position.id),
         }
         self.queues.start_in_router(row, stage, now);
@@ -354,8 +355,7 @@ impl Scheduler {
     }
 
     fn write_decisions(&mut self, now: Instant) {
-        while self.writes.has_room_for_copies() {
-            let Some((row, decision)) = self.router.next_decision() else { return };
+        for (row, decision) in self.router.take_decisions(self.writes.room_for_copies()) {
             self.queues.remove_buffer(&QueueId::Single(row.position.id));
             if matches!(decision, Decision::Postponed) {
                 self.postponed.add(row.position, now);
@@ -363,7 +363,6 @@ impl Scheduler {
             let stage = self.router.stage_after(&row, decision, self.lanes.after_crash());
             self.write_stage(row, stage, now);
         }
-        self.router.postpone_decisions(now);
     }
 
     fn abandon_undecided(&mut self, rows: Vec<Position>, now: Instant) {

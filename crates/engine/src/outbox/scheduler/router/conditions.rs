@@ -2,7 +2,8 @@
 //! and the dispatcher evaluates it.
 //!
 //! A row that is not routed holds its key at every destination, so evaluations may end in any order. A replayed row
-//! holds it only at its earlier destination. Decisions are therefore written in the order of their rows.
+//! holds it only at its earlier destination. Decisions are therefore written in the order of their rows, except
+//! that one which holds its key everywhere lets others pass while its copies wait for [room](Room).
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,9 +16,13 @@ use tokio::time::Instant;
 
 use super::Router;
 use crate::outbox::{
+    copies,
     endpoints::Recipients,
     routing::Way,
-    scheduler::message::{Action, size},
+    scheduler::{
+        message::{Action, size},
+        writes::{Copies, Room},
+    },
 };
 
 /// While other evaluations run, decisions wait this long to share a statement and the scan that follows it.
@@ -40,6 +45,8 @@ struct Undecided {
     row: FoundRow,
     /// Tells the result of its evaluation from that of an earlier one.
     evaluation: Option<u64>,
+    /// What each of its copies takes in the table.
+    bytes: u64,
     decision: Option<Decision>,
 }
 
@@ -62,6 +69,7 @@ pub struct Conditions {
     rows: BTreeMap<Position, Undecided>,
     evaluations: u64,
     gathered_at: Option<Instant>,
+    waits_for_room: bool,
 }
 
 impl Router {
@@ -75,7 +83,7 @@ impl Router {
     }
 
     pub fn add_undecided(&mut self, row: FoundRow) {
-        self.conditions.rows.insert(row.position, Undecided { row, evaluation: None, decision: None });
+        self.conditions.rows.insert(row.position, Undecided { row, evaluation: None, bytes: 0, decision: None });
     }
 
     pub fn remove_undecided(&mut self, row: Position) {
@@ -99,6 +107,7 @@ impl Router {
         // Only a scan tells whether it was replayed.
         undecided.row = FoundRow { is_scheduled: undecided.row.is_scheduled, ..found };
         undecided.evaluation = Some(evaluation.number);
+        undecided.bytes = copies::size(&row);
         Some(Action::Evaluate(evaluation, self.routes.candidates(&row.topic), row))
     }
 
@@ -126,15 +135,39 @@ impl Router {
         self.conditions.gathered_at.take_if(|at| *at <= now).is_some()
     }
 
-    /// Keeps the remaining decisions due, for when more can be written.
-    pub fn postpone_decisions(&mut self, now: Instant) {
-        self.conditions.gathered_at = Some(now);
+    /// Whether the copies of some decision did not fit into the last statement.
+    pub fn waits_for_room(&self) -> bool {
+        self.conditions.waits_for_room
     }
 
-    /// Takes the first row with its decision, if that row is decided.
-    pub fn next_decision(&mut self) -> Option<(FoundRow, Decision)> {
-        let first = self.conditions.rows.first_entry().filter(|first| first.get().decision.is_some())?;
-        let Undecided { row, decision, .. } = first.remove();
-        Some((row, decision?))
+    /// Takes the rows before the first undecided one, as far as there is room for their copies.
+    pub fn take_decisions(&mut self, room: &mut Room) -> Vec<(FoundRow, Decision)> {
+        let (mut taken, mut waits_for_room) = (Vec::new(), false);
+        for (position, Undecided { row, bytes, decision, .. }) in &self.conditions.rows {
+            let Some(decision) = decision else { break };
+            let rows = self.copies_of(decision);
+            if rows == 0 || room.take(Copies { rows, bytes: bytes.saturating_mul(rows as u64) }) {
+                taken.push(*position);
+                continue;
+            }
+            waits_for_room = true;
+            if row.destination.is_some() {
+                break;
+            }
+        }
+        self.conditions.waits_for_room = waits_for_room;
+        let taken = taken.iter().filter_map(|position| self.conditions.rows.remove(position));
+        taken.filter_map(|Undecided { row, decision, .. }| Some((row, decision?))).collect()
+    }
+
+    fn copies_of(&self, decision: &Decision) -> usize {
+        match decision {
+            Decision::Copies(recipients) => recipients.copies(),
+            Decision::Route(Some(route)) => match self.config.routes[*route].destinations.len() {
+                1 => 0,
+                several => several,
+            },
+            Decision::Route(None) | Decision::Dead(_) | Decision::Postponed => 0,
+        }
     }
 }

@@ -5,6 +5,7 @@
 
 mod outcomes;
 mod repeats;
+mod room;
 
 use queuebox_core::{
     Lane, Uuid,
@@ -12,12 +13,12 @@ use queuebox_core::{
     ports::outbox::{Destinations, Outcome, Read, Routing, Settle},
 };
 
-pub use self::repeats::{Repeat, WriteFailure};
+pub use self::{
+    repeats::{Repeat, WriteFailure},
+    room::{Copies, Room},
+};
 use super::message::{Message, Messages, QueueId, Stage};
 use crate::{config::RelayConfig, outbox::questions::Questions};
-
-/// A tenant may have thousands of endpoints. With this many copies waiting for a statement, further decisions wait.
-const COPIES_MAX: usize = 4_000;
 
 /// A call of the store.
 #[expect(clippy::large_enum_variant, reason = "only two exist at a time, and most are polls")]
@@ -79,8 +80,8 @@ pub struct Writes {
     /// The messages whose stage waits for its first statement.
     claims: Vec<Uuid>,
     routings: Vec<Uuid>,
-    /// The rows that these routings will insert.
-    copies: usize,
+    /// For the copies of further routings in their statement.
+    room: Room,
     outcomes: outcomes::Outcomes,
     failed: Vec<repeats::FailedWrite>,
 }
@@ -92,7 +93,7 @@ impl Writes {
             refusals_max: config.bounds.refusals,
             claims: Vec::new(),
             routings: Vec::new(),
-            copies: 0,
+            room: Room::default(),
             outcomes: Default::default(),
             failed: Vec::new(),
         }
@@ -102,13 +103,15 @@ impl Writes {
         self.claims.push(id);
     }
 
-    pub fn add_routing(&mut self, id: Uuid, stage: &Stage) {
-        self.copies += if let Stage::Route(Destinations::Each(children)) = stage { children.len() } else { 0 };
+    pub fn add_routing(&mut self, id: Uuid) {
         self.routings.push(id);
     }
 
-    pub fn has_room_for_copies(&self) -> bool {
-        self.copies < COPIES_MAX
+    pub fn room_for_copies(&mut self) -> &mut Room {
+        if self.routings.is_empty() {
+            self.room = Room::default();
+        }
+        &mut self.room
     }
 
     pub fn add_outcome(&mut self, id: Uuid) {
@@ -130,7 +133,7 @@ impl Writes {
         }
         let count = if may_route { self.routings.len().min(self.batch_size) } else { 0 };
         if count > 0 {
-            self.copies = 0;
+            self.room = Room::default();
         }
         Statement::without_read(started, self.routings.drain(..count).collect())
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use queuebox_core::{Fault, LaneSet, Uuid, retry::Backoff};
+use queuebox_core::{Fault, FaultCode, LaneSet, Uuid, retry::Backoff};
 use tokio::time::Instant;
 
 use super::{Request, Statement, Writes};
@@ -70,7 +70,11 @@ impl Writes {
     ) -> Refusal {
         let mut backoff = last.map_or(PAUSES, |last| last.backoff.clone());
         let pause = backoff.pause_without_jitter();
-        self.failed.push(FailedWrite { due_at: now + pause, ids: ids.to_vec(), is_refused: true });
+        // Only a routing is postponed for a time-out. Its copies may be too large for one statement.
+        let part =
+            if fault.code == FaultCode::Timeout && !self.refuses_many() { ids.len().div_ceil(2) } else { ids.len() };
+        let refused = |ids: &[Uuid]| FailedWrite { due_at: now + pause, ids: ids.to_vec(), is_refused: true };
+        self.failed.extend(ids.chunks(part).rev().map(refused));
         Refusal { id: ids[0], action, fault: fault.clone(), pause, backoff }
     }
 
