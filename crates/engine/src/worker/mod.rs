@@ -127,14 +127,29 @@ async fn once_admitted(mut lease: watch::Receiver<LeaseState>, task: impl Future
     }
 }
 
-/// A worker on trial only reads which endpoints fail.
-async fn track_endpoints(directory: Arc<Directory>, lease: watch::Receiver<LeaseState>, ids: Arc<Ids>) {
+/// How long a worker that stops may take to save which endpoints have failed last.
+const LAST_SAVE_MAX: Duration = Duration::from_secs(2);
+
+/// A worker on trial only reads which endpoints fail. This outlasts the `dispatcher`, so that the next worker knows them all.
+async fn track_endpoints(
+    directory: Arc<Directory>,
+    lease: watch::Receiver<LeaseState>,
+    ids: Arc<Ids>,
+    dispatcher: mpsc::UnboundedSender<dispatcher::Command>,
+) {
+    let track = async {
+        tokio::select! {
+            biased;
+            () = once_admitted(lease.clone(), async {}) => {}
+            () = directory.follow_running_workers() => {}
+        }
+        once_admitted(lease, directory.track_failures(ids, dispatcher.closed())).await;
+    };
     tokio::select! {
         biased;
-        () = once_admitted(lease.clone(), async {}) => {}
-        () = directory.follow_running_workers() => {}
+        () = track => {}
+        () = dispatcher.closed().then(|()| tokio::time::sleep(LAST_SAVE_MAX)) => {}
     }
-    once_admitted(lease, directory.track_failures(ids)).await;
 }
 
 /// A running worker.
@@ -298,8 +313,8 @@ impl Worker {
         let forwarder = forwarder.map(|it| it.with_lease(lease.clone()));
         tasks.extend(forwarder.map(|it| spawn_until("forward", &stop_tasks, it.run())));
         for directory in directories.all() {
-            let task = track_endpoints(directory.clone(), lease.clone(), ids.clone());
-            tasks.push(spawn_watcher("failing endpoints", &stop_tasks, task));
+            let task = track_endpoints(directory.clone(), lease.clone(), ids.clone(), context.commands.clone());
+            tasks.push(spawn_until("failing endpoints", &stop_tasks, task));
         }
         let mut retention = Vec::new();
         for (table, keep) in config.retention {

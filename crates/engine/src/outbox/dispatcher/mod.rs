@@ -190,6 +190,8 @@ impl Dispatcher {
     pub async fn run(mut self) {
         let store = self.parts.store.clone();
         let mut woken = store.woken();
+        futures::future::join_all(self.parts.directories.all().map(|directory| directory.read_hanging())).await;
+        self.learn_hanging_endpoints();
         let heartbeat = queuebox_supervisor::Heartbeat::new("dispatcher");
         loop {
             let now = Instant::now();
@@ -260,7 +262,16 @@ impl Dispatcher {
         let is_quiet = self.schedule.is_quiet();
         self.parts.is_quiet.send_if_modified(|known| std::mem::replace(known, is_quiet) != is_quiet);
         if now >= self.show_state_at {
+            self.learn_hanging_endpoints();
             self.show_state(now);
+        }
+    }
+
+    fn learn_hanging_endpoints(&mut self) {
+        for (destination, publisher) in self.publishers.iter().enumerate() {
+            if let Some(ids) = publisher.directory.as_ref().and_then(|directory| directory.take_hanging()) {
+                self.scheduler.set_hanging(destination, ids);
+            }
         }
     }
 

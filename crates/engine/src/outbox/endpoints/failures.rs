@@ -14,7 +14,7 @@ use queuebox_core::{
     ports::endpoints::{By, Endpoint, Endpoints, FailingEndpoint, LIST_MAX, NoticeStage, Recipient},
     routing::Router,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use super::{CACHED_FOR, Directory, failure_time::micros, notices::Notice};
 use crate::ids::Ids;
@@ -91,12 +91,13 @@ impl Directory {
         }
     }
 
-    /// Runs until it is dropped.
-    pub async fn track_failures(self: Arc<Self>, ids: Arc<Ids>) {
+    /// Saves the results of attempts again and again, and a last time when `end` resolves.
+    pub async fn track_failures(&self, ids: Arc<Ids>, end: impl Future<Output = ()>) {
         self.majority.lock().end_trial();
         let mut review_at = Instant::now();
-        loop {
-            sleep(SAVE_EVERY).await;
+        let (mut end, mut is_last) = (std::pin::pin!(end), false);
+        while !is_last {
+            is_last = timeout(SAVE_EVERY, &mut end).await.is_ok();
             self.cache.lock().retain(|_, (_, at)| at.elapsed() < CACHED_FOR);
             if self.reports.lock().table_problem().is_some() {
                 // This ends the report once the table can be read, even if no message waits for it.

@@ -196,6 +196,7 @@ impl Directory {
 
     /// Replaces what this worker knows by the stored witnesses and all `records`.
     pub(super) async fn read_majority(&self, records: &[FailingEndpoint]) -> Result<(), Fault> {
+        self.note_hanging(records);
         let hours = self.store.now_us().await? / 3_600_000_000;
         let witnesses = self.stored_witnesses().await?;
         self.change_majority(|majority| {

@@ -10,6 +10,7 @@
 mod addressed;
 mod failure_time;
 mod failures;
+mod hanging;
 mod lookup;
 mod majority;
 mod network;
@@ -81,6 +82,7 @@ pub struct Directory {
     reports: Mutex<reports::Reports>,
     network: network::Network,
     majority: Mutex<majority::Majority>,
+    hanging: Mutex<Option<Vec<Arc<str>>>>,
     results: Mutex<BTreeMap<String, failures::Results>>,
 }
 
@@ -132,6 +134,7 @@ impl Directories {
                 reports: Mutex::default(),
                 network: Default::default(),
                 majority: Mutex::default(),
+                hanging: Mutex::default(),
                 results: Mutex::default(),
             };
             // A counter that begins at zero lets `increase()` see its first event.

@@ -170,6 +170,11 @@ impl Scheduler {
         self.report_changes_of(destination, now, |it| it.flow(destination).set_consensus(consensus, now));
     }
 
+    /// Takes the ids of the endpoints that hang, by the records of all workers.
+    pub fn set_hanging(&mut self, destination: usize, ids: Vec<Arc<str>>) {
+        self.flow(destination).set_hanging(ids);
+    }
+
     /// Looks for all rows again, because the database may now be a replica that lacks the last changes.
     pub fn database_reconnected(&mut self, now: Instant) {
         self.search.distrust_cursor(self.lanes.active(), now);

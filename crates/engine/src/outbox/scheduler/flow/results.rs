@@ -63,6 +63,7 @@ impl Flow {
 
     fn succeeded(&mut self, message: Uuid, permit: &mut Permit, took: Duration, now: Instant) {
         permit.probe_began = None;
+        self.forget_record(permit.cohort.group);
         self.history.record(message, None, self.config.timeout, now);
         self.connection.close(None);
         let is_recovery = self.open_breaker(permit.cohort.group).is_some();
@@ -99,6 +100,7 @@ impl Flow {
             self.note_failure(part, permit);
             return self.groups[part].scope.breaker.open(BreakerSettings::default(), now);
         }
+        self.forget_record(permit.cohort.group);
         self.note_failure(permit.cohort.group, permit);
         self.groups[permit.cohort.group].does_not_hang = took < QUICK_FAILURE && fault.signal != Signal::TimedOut;
         let is_expected = self.slow_down(permit, fault, took, now);
