@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use queuebox_testkit::{self as testkit, Answer, Authority, Recorder};
 use serde_json::{Value, json};
 
-use crate::support::{Db, Kind, OutboxRow, PATIENCE, World, on_every_database, on_sqlserver, text};
+use crate::support::{Db, Kind, OutboxRow, PATIENCE, World, numbers, on_every_database, on_sqlserver, text};
 
 pub(super) const SECRET: &str = "whsec_c2lnbmluZy1rZXk=";
 pub(super) const OPEN: &str = "SELECT count(*) AS n FROM outbox WHERE state IN ('pending', 'processing')";
@@ -326,3 +326,58 @@ async fn the_printed_grants_are_enough_on_postgres() {
     wait_count(&world, "hooks WHERE disabled_at IS NOT NULL", 1).await;
     world.finish().await;
 }
+
+async fn a_tenant_with_too_many_rows_gets_a_dead_letter(kind: Kind) {
+    let world = with_printed_table(World::on(kind).await).await;
+    add(&world, "small", "small").await;
+    let (url, numbers) = (world.receiver.url_for("/large"), numbers(1, 224));
+    let id = if kind == Kind::Mysql { "CAST(a.n * 1000 + b.n AS CHAR)" } else { "CAST(a.n * 1000 + b.n AS TEXT)" };
+    let rows = format!("{numbers} {id}, 'large', '{url}', '{SECRET}', 'other' FROM s a CROSS JOIN s b");
+    world.db.execute(&format!("INSERT INTO hooks (id, tenant, url, secret, topics) {rows}")).await;
+    let large = world.db.insert(message("large", 1)).await;
+    world.db.insert(message("small", 2)).await;
+    world.start().await;
+    world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+    let row = world.db.outbox(&large).await;
+    assert!(text(&row, "last_error").starts_with("too_many_endpoints: its tenant has more than 50000"), "{row}");
+    assert_eq!((numbers_at(&world, "small"), world.receiver.count()), (vec![2], 1));
+    world.finish().await;
+}
+
+async fn a_row_that_is_too_large_is_refused_before_it_is_copied(kind: Kind) {
+    let world =
+        with_printed_table(World::on(kind).await.relay(json!({ "outbox": { "maxPayloadSize": "1KiB" } }))).await;
+    add(&world, "a1", "a").await;
+    add(&world, "a2", "a").await;
+    let with_payload = world.db.insert(message("a", 1)).await;
+    world.db.execute(&format!("UPDATE outbox SET payload = '\"{}\"'", "x".repeat(2_000))).await;
+    let with_headers =
+        world.db.insert(message("a", 2).headers(json!({ "tenant": "a", "x": "x".repeat(1 << 20) }))).await;
+    world.start().await;
+    world.db.wait_states("outbox", &[("dead", 2)]).await;
+    for (id, cause) in [(with_payload, "maxPayloadSize"), (with_headers, "headers")] {
+        let row = world.db.outbox(&id).await;
+        let error = text(&row, "last_error");
+        assert!(error.starts_with("refused:") && error.contains(cause), "{error}");
+    }
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn a_row_that_is_too_large_holds_the_key_of_its_endpoint_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await.relay(json!({ "outbox": { "maxPayloadSize": "1KiB" } }));
+    let world = with_printed_table(world).await.destination("customers", json!({ "onDeadLetter": "HoldKey" }));
+    add(&world, "a1", "a").await;
+    world.db.insert(message("a", 0)).await;
+    world.db.execute("UPDATE outbox SET payload = json_quote(hex(zeroblob(1000)))").await;
+    world.db.insert_all([message("a", 7), message("a", 1)]).await;
+    world.start().await;
+    world.db.wait_states("outbox", &[("dead", 1), ("pending", 1), ("sent", 4)]).await;
+    assert_eq!(numbers_at(&world, "a1"), [1]);
+    world.finish().await;
+}
+
+on_every_database!(
+    a_tenant_with_too_many_rows_gets_a_dead_letter,
+    a_row_that_is_too_large_is_refused_before_it_is_copied
+);

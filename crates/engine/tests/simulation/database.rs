@@ -121,6 +121,8 @@ pub struct Database {
     pub sabotage: Sabotage,
     pub lane_count: u8,
     pub payload: std::sync::OnceLock<Bytes>,
+    /// If it is set, only the rows of this topic have that payload.
+    pub topic_of_payload: std::sync::OnceLock<&'static str>,
     /// From when to when users pause a destination.
     pub pauses: Mutex<BTreeMap<&'static str, (Instant, Instant)>>,
     /// What the workers listen to.
@@ -146,9 +148,13 @@ fn is_as_read(row: &Row, version: &RowVersion) -> bool {
     row.state == State::Pending && row.attempt == version.attempt && row.scheduled_at == version.scheduled_at
 }
 
+fn has_joined(row: &Row, now: i64) -> bool {
+    row.scheduled_at <= now.max(row.created_at) || row.attempt > 0 || row.crashes > 0
+}
+
 fn is_in_queue(row: &Row, queue: &KeyQueue, now: i64) -> bool {
     row.key.as_deref() == Some(&*queue.key)
-        && (row.scheduled_at <= now.max(row.created_at) || row.attempt > 0 || row.crashes > 0)
+        && has_joined(row, now)
         && (queue.destination.is_none()
             || row.destination.is_none()
             || row.destination.as_deref() == queue.destination.as_deref()
@@ -165,6 +171,7 @@ impl Database {
             sabotage,
             lane_count,
             payload: Default::default(),
+            topic_of_payload: Default::default(),
             pauses: Mutex::default(),
             listeners: Mutex::default(),
             polls: 0.into(),
@@ -329,9 +336,15 @@ impl Database {
             let floor = read.queues_from.get(place).copied().unwrap_or(i64::MIN);
             let of_key = tables.by_key.get(&*queue.key).into_iter().flatten();
             let of_key: Vec<&Row> = of_key.filter_map(|position| tables.rows.get(position)).collect();
-            let (below, of_key) = of_key.split_at(of_key.partition_point(|row| row.sequence < floor));
+            let names_endpoint = |row: &Row| {
+                queue.destination_of_endpoint().is_some()
+                    && row.destination == queue.destination.as_deref().map(Into::into)
+            };
+            let (below, of_key): (Vec<&Row>, Vec<&Row>) =
+                of_key.into_iter().partition(|row| row.sequence < floor && !names_endpoint(row));
             let overtakes = below.iter().any(|row| is_free(row) && is_in_queue(row, queue, now));
-            tables.passed += of_key.iter().take_while(|row| row.state == State::Sent).count();
+            let is_passed = |row: &&&Row| row.state == State::Sent || (is_free(row) && !has_joined(row, now));
+            tables.passed += of_key.iter().take_while(is_passed).count();
             let seen = tables.seen.get(&*queue.key).filter(|_| self.sabotage == Sabotage::QueueReadFromItsPlace);
             let rows = of_key.iter().copied().filter(is_free).filter(|row| is_in_queue(row, queue, now));
             let rows = rows.filter(|row| seen.is_none_or(|seen| row.position() > *seen));
@@ -422,7 +435,10 @@ impl Database {
             key: row.key.clone(),
             destination: row.destination.clone(),
             parent_id: row.parent_id,
-            payload: Payload::Loaded(self.payload()),
+            payload: Payload::Loaded(match self.topic_of_payload.get() {
+                Some(topic) if *topic != row.topic => Bytes::from_static(PAYLOAD),
+                _ => self.payload(),
+            }),
             format: Default::default(),
             headers: "{}".to_owned(),
             attributes: Default::default(),

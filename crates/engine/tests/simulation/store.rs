@@ -68,6 +68,8 @@ pub struct Line {
     pub watched: Arc<Mutex<usize>>,
     /// How long each of its scans takes.
     pub watching_takes: Duration,
+    /// How long a statement that makes copies takes.
+    pub routing_takes: Duration,
     /// The shortest and the longest delay of a call, in each direction.
     pub delay_min_us: u64,
     pub delay_max_us: u64,
@@ -105,6 +107,7 @@ impl Line {
             calls: Arc::default(),
             watched: Arc::default(),
             watching_takes: Duration::ZERO,
+            routing_takes: Duration::ZERO,
             delay_min_us: 100,
             delay_max_us: 4_000,
             parallel_settles: 2,
@@ -308,6 +311,9 @@ impl Outbox for Line {
 
     async fn route(&self, fence: &Fence, rows: &[Routing]) -> Result<Vec<Uuid>, Fault> {
         self.answers("route").await;
+        if !self.routing_takes.is_zero() {
+            tokio::time::sleep(self.routing_takes).await;
+        }
         self.call(|database| {
             self.refused(rows.iter().map(|row| row.position.id))?;
             database.route(fence, rows)

@@ -24,7 +24,7 @@ use foldhash::HashMap;
 use parking_lot::Mutex;
 use queuebox_core::{
     Class, Fault,
-    message::{DeadCode, OutboxRow},
+    message::{DeadCode, OutboxRow, Payload, unreadable},
     ports::{
         Store,
         endpoints::{By, Endpoint, EndpointTable, FOUND_MAX, Recipient, TOO_MANY_FOUND, endpoint_of},
@@ -110,6 +110,11 @@ impl Recipients {
         }
         columns.dedup();
         columns
+    }
+
+    /// The number of copies, or slightly more.
+    pub fn copies(&self) -> usize {
+        self.0.iter().map(|(_, found)| found.as_ref().map_or(1, Vec::len)).sum()
     }
 
     /// The destinations at which the message has no subscriber.

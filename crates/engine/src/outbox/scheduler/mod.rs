@@ -62,7 +62,7 @@ use self::{
     lanes::Lanes,
     message::{QueueId, size},
     position::{after_sequence, before, last_passed},
-    queues::{Effect, Outlet, Queues, stored_group},
+    queues::{Effect, Outlet, Queues, copies_of_each, stored_group},
     router::{Postponed, Router},
     search::Search,
     writes::{Repeat, WriteFailure, Writes},
@@ -613,14 +613,14 @@ impl Scheduler {
             self.search.catch_up_fully(Holder::Destination(to));
         }
         let has_more = self.search.scanned(last, is_end, now);
-        for row in rows {
+        for (copies, row) in copies_of_each(&rows).into_iter().zip(rows) {
             let position = row.position;
             // New rows are decided in their order. Otherwise queues would be read in vain, up to an undecided row.
             if scan.after > router_at && self.router.needs_first_decision(&row) && !self.postponed.contains(position) {
                 self.search.revisit(Holder::Router, position);
                 continue;
             }
-            let Some(to) = self.queues.offer(row, scan.after, now) else { continue };
+            let Some(to) = self.queues.offer(row, scan.after, copies, now) else { continue };
             if is_gaining || position > passed[to] || !self.flow(to).takes_messages(now) {
                 self.search.revisit(Holder::Destination(to), position);
             } else {

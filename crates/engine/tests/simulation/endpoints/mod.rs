@@ -2,6 +2,7 @@
 
 mod crashes;
 mod majority;
+mod neighbours;
 mod notices;
 mod replays;
 mod tables;
@@ -160,7 +161,12 @@ impl Destination for Customers {
         if !delivery.may_leave().await {
             return Err(Fault::stale());
         }
-        sleep(if endpoint.url == "hangs" { 10 * SECOND } else { SECOND / 50 }).await;
+        let takes = match endpoint.url.as_str() {
+            "hangs" => 10 * SECOND,
+            "slow" => 3 * SECOND,
+            _ => SECOND / 50,
+        };
+        sleep(takes).await;
         let (code, signal) = match endpoint.url.as_str() {
             "hangs" => (FaultCode::ConnectTimeout, Signal::TimedOut),
             "down" => (FaultCode::Connect, Signal::Failed),

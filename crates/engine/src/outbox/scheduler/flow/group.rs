@@ -84,6 +84,10 @@ pub struct Group {
     pub first_failure: u64,
     /// Its last request succeeded, or failed quickly.
     pub does_not_hang: bool,
+    /// The stored records say that it hangs.
+    pub is_said_to_hang: bool,
+    /// It belongs to the [crowd](super::crowd).
+    pub is_in_crowd: bool,
     /// The last run of failures in which the breaker of the destination has counted this group.
     pub counted_in_run: Option<u64>,
     pub last_failure: Option<(queuebox_core::ErrorText, Instant)>,

@@ -9,13 +9,15 @@
 //! ```
 //!
 //! Each [`scope`] has a [`breaker`] for outages and a [`limiter`] for overload, and [`results`] decides which scopes learn
-//! from a response. [`outage`] tells an outage from bad messages. A cohort [asks](Flow::ask), gets a [permit](permits) in its turn, and [returns](Flow::finish) it with
+//! from a response. [`outage`] tells an outage from bad messages, and [`crowd`] keeps the many endpoints of one tenant from
+//! taking all turns. A cohort [asks](Flow::ask), gets a [permit](permits) in its turn, and [returns](Flow::finish) it with
 //! the response.
 //!
 //! Flow control only chooses among the fronts of key queues, so it cannot change the order of a key. The generated
 //! receivers in `tests/simulation/flow/generated` judge its rules. Run them before you add one.
 
 mod breaker;
+mod crowd;
 mod group;
 mod limiter;
 mod outage;
@@ -26,7 +28,7 @@ mod scope;
 mod share;
 mod unavailable;
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
 use queuebox_core::{ports::pauses::Pause, rate::TokenBucket};
 use rand::{SeedableRng, rngs::StdRng};
@@ -106,6 +108,8 @@ pub struct Flow {
     /// The indexes of the groups that are in use, and the other ones.
     by_name: Map<GroupName, usize>,
     unused: Vec<usize>,
+    /// The endpoints that hang by the stored records, until a request of this worker has a result.
+    hanging: foldhash::HashSet<GroupName>,
     /// How many of the groups are parts of a broker.
     parts: usize,
     /// How many groups had failed their last attempt before the last scan. Those with an open breaker are left
@@ -117,6 +121,8 @@ pub struct Flow {
     paced_until: Option<Instant>,
     /// Permits whose requests have not started.
     reserved: usize,
+    /// Permits of the [`crowd`].
+    crowd_in_flight: usize,
     run: results::FailureRun,
     consensus: Consensus,
     /// Since when the consensus has been an outage, without a success here.
@@ -149,11 +155,13 @@ impl Flow {
             groups: vec![Group::default()],
             by_name: [(GroupName::default(), DEFAULT_GROUP)].into_iter().collect(),
             unused: Vec::new(),
+            hanging: Default::default(),
             parts: 0,
             failing_groups: 0,
             turns: VecDeque::new(),
             paced_until: None,
             reserved: 0,
+            crowd_in_flight: 0,
             run: Default::default(),
             consensus: Consensus::default(),
             down_since: None,
@@ -166,7 +174,7 @@ impl Flow {
 
     /// Forgets all permits, and keeps what is known about the receiver.
     pub fn clear(&mut self) {
-        (self.turns, self.reserved) = Default::default();
+        (self.turns, self.reserved, self.crowd_in_flight) = Default::default();
         self.scope.limiter.cancel_requests();
         for group in &mut self.groups {
             group.cohorts = Default::default();
@@ -177,6 +185,21 @@ impl Flow {
     /// Returns whether the destination was paused by a user before.
     pub fn set_pause(&mut self, pause: Option<Pause>) -> bool {
         std::mem::replace(&mut self.pause, pause).is_some()
+    }
+
+    /// Expects these endpoints to hang, unless this worker knows better.
+    pub fn set_hanging(&mut self, ids: Vec<Arc<str>>) {
+        self.hanging = ids.into_iter().map(GroupName::Value).collect();
+        for group in &mut self.groups {
+            group.is_said_to_hang = !group.does_not_hang && self.hanging.contains(&group.name);
+        }
+    }
+
+    /// Takes note that a request of a group has had a result, which counts instead of the stored record.
+    fn forget_record(&mut self, group: usize) {
+        if std::mem::take(&mut self.groups[group].is_said_to_hang) {
+            self.hanging.remove(&self.groups[group].name);
+        }
     }
 
     pub fn ceiling(&self) -> usize {
@@ -212,6 +235,7 @@ impl Flow {
             self.groups.len() - 1
         });
         self.groups[index].name = name.clone();
+        self.groups[index].is_said_to_hang = self.hanging.contains(name);
         self.parts += usize::from(self.groups[index].is_part());
         self.by_name.insert(name.clone(), index);
         index

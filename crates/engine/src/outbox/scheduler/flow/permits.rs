@@ -35,6 +35,7 @@ pub struct Permit {
     has_started: bool,
     is_suspect: bool,
     may_hang: bool,
+    is_of_crowd: bool,
     /// When it began, if it is a probe whose result is still unknown.
     pub(super) probe_began: Option<Instant>,
 }
@@ -145,7 +146,7 @@ impl Flow {
         match id.kind {
             // Its next message may be the first of those that opened the breaker.
             Kind::Sample => true,
-            Kind::New => self.has_groups() && group.failures > 0 && !has_just_succeeded,
+            Kind::New => self.has_groups() && (group.failures > 0 || group.is_said_to_hang) && !has_just_succeeded,
             Kind::Backlog | Kind::Retry => !has_just_succeeded,
         }
     }
@@ -175,7 +176,7 @@ impl Flow {
         } else if self.may_hang(id) {
             has_common_permit && of_all.suspects() < self.ceiling.div_ceil(2) + extra
         } else {
-            has_common_permit || of_group.in_flight() == 0
+            has_common_permit || (of_group.in_flight() == 0 && self.may_use_reserve(id))
         };
         match self.access(id, demand, now) {
             Access::Held => false,
@@ -240,11 +241,22 @@ impl Flow {
         let (is_suspect, may_hang) = (self.is_suspect(cohort), self.may_hang(cohort));
         let probe_began = (self.access(cohort, demand, now) == Access::Probe).then_some(now);
         self.reserved += 1;
+        let is_of_crowd = self.is_in_crowd(cohort);
+        self.crowd_in_flight += usize::from(is_of_crowd);
         self.cohort_mut(cohort).in_flight += 1;
         self.scope.limiter.enter(may_hang);
         self.groups[cohort.group].scope.limiter.enter(is_suspect);
         let (in_destination, in_group) = Default::default();
-        Some(Permit { cohort, in_destination, in_group, has_started: false, is_suspect, may_hang, probe_began })
+        Some(Permit {
+            cohort,
+            in_destination,
+            in_group,
+            has_started: false,
+            is_suspect,
+            may_hang,
+            is_of_crowd,
+            probe_began,
+        })
     }
 
     /// Ends a round of grants. The cohorts that have not used their permits are the first in the next one.
@@ -280,6 +292,7 @@ impl Flow {
 
     pub(super) fn release(&mut self, permit: Permit) {
         self.reserved -= usize::from(!permit.has_started);
+        self.crowd_in_flight -= usize::from(permit.is_of_crowd);
         self.cohort_mut(permit.cohort).in_flight -= 1;
         let group = &mut self.groups[permit.cohort.group];
         group.scope.limiter.leave(permit.is_suspect);

@@ -23,6 +23,12 @@ use crate::outbox::{
     },
 };
 
+/// For each row of a scan, how many of these rows have its `sequence`, which the copies of a message share.
+pub fn copies_of_each(rows: &[FoundRow]) -> Vec<usize> {
+    let messages = rows.chunk_by(|row, next| row.position.sequence == next.position.sequence);
+    messages.flat_map(|copies| std::iter::repeat_n(copies.len(), copies.len())).collect()
+}
+
 impl Queues {
     /// Whether a row that the last poll has found is still for this worker to deliver.
     pub fn is_still_pending(&self, row: &FoundRow) -> bool {
@@ -32,20 +38,20 @@ impl Queues {
     /// Takes a pending row, whose queue is to be read if its destination has capacity.
     pub fn found(&mut self, row: FoundRow, now: Instant) {
         let position = row.position;
-        if let Some(to) = self.admit(row, None, now) {
+        if let Some(to) = self.admit(row, None, 1, now) {
             self.effects.push_back(Effect::Revisit { reader: Holder::Destination(to), row: position });
         }
     }
 
-    /// Takes a row of a scan that began at `scan_start`. Returns its destination if that has no capacity to read the row
-    /// and learn its group.
-    pub fn offer(&mut self, row: FoundRow, scan_start: Position, now: Instant) -> Option<usize> {
-        self.admit(row, Some(scan_start), now)
+    /// Takes a row of a scan that began at `scan_start`, and that has found this many `copies` of its message. Returns its
+    /// destination if that has no capacity to read the row and learn its group.
+    pub fn offer(&mut self, row: FoundRow, scan_start: Position, copies: usize, now: Instant) -> Option<usize> {
+        self.admit(row, Some(scan_start), copies, now)
     }
 
     /// Gives a row to the router, to its buffer or to a new one, or skips it. Returns the destination of a row that is
     /// left to the caller.
-    fn admit(&mut self, row: FoundRow, scan_start: Option<Position>, now: Instant) -> Option<usize> {
+    fn admit(&mut self, row: FoundRow, scan_start: Option<Position>, copies: usize, now: Instant) -> Option<usize> {
         if row.due_in_us > 0 {
             self.effects.push_back(Effect::ComesDue { in_us: row.due_in_us });
         }
@@ -62,6 +68,9 @@ impl Queues {
         }
         if row.due_in_us <= 0 && !self.blocked.blocks(&queue, &row) {
             let cohort = self.expected_cohort(to, &queue, &row);
+            if let Some(cohort) = cohort {
+                self.outlets[to].flow.note_copies(cohort, copies);
+            }
             let outlet = &self.outlets[to];
             let waits_for_scan = |cohort: Cohort| match scan_start {
                 // Retries take turns to be probed.

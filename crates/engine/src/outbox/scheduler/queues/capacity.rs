@@ -170,7 +170,19 @@ impl Queues {
             && self.loads.destinations[to].buffers < self.max_buffers_of_all(to)
             && cohort.map_or(!self.outlets[to].usage.has_too_many_groups, |cohort| {
                 self.outlets[to].admits(cohort, self.budget(to), now)
+                    && (!self.outlets[to].flow.is_in_crowd(cohort) || self.crowd_has_room(to, 4))
             })
+    }
+
+    /// Whether the subscribers of messages with many copies have less than this many quarters of their buffers. They may
+    /// have fewer than half of all, so that the destination goes on scanning.
+    ///
+    /// A subscriber without a buffer remembers a position in the table. If there are too many groups to remember, the limit
+    /// would only cause scans, so it does not apply.
+    fn crowd_has_room(&self, to: usize, quarters: usize) -> bool {
+        let usage = &self.outlets[to].usage;
+        let most = self.max_buffers_of_all(to) * 3 / 8;
+        usage.crowd * 4 < most.max(1) * quarters || usage.groups * 4 >= self.config.bounds.buffers * 3
     }
 
     /// A destination scans only with half of its capacity free, or each message would cost a scan. The further capacity of
@@ -193,7 +205,7 @@ impl Queues {
     /// A cohort of the destination that wants a scan from its own position.
     pub fn cohort_to_scan(&self, to: usize, now: Instant) -> Option<(Cohort, Position)> {
         let may_scan = self.outlets[to].has_skipped_rows() && self.is_half_empty(to, now);
-        may_scan.then(|| self.outlets[to].next_scan(self.budget(to), now))?
+        may_scan.then(|| self.outlets[to].next_scan(self.budget(to), self.crowd_has_room(to, 3), now))?
     }
 
     /// The queues and rows that all destinations and the router hold.

@@ -162,7 +162,7 @@ impl Queues {
 
     /// Reads a stale key whose turn it is, unless its cohort is sending all the bytes that it may.
     pub(super) fn refresh(&mut self, queue: &QueueId, to: usize, id: Cohort, now: Instant) {
-        if self.sendable_bytes(to, id, now) > 0 {
+        if self.sendable_bytes(to, id, now) > 0 && !self.waits_for_large_requests(to, id) {
             self.read_ahead(to, id, now);
             if self.listed(queue, to, id).is_some() {
                 self.reload(queue, 1);

@@ -118,7 +118,13 @@ impl Queues {
             self.skip_buffer(queue, Some(first.position()), now);
             return None;
         }
-        let bytes_max = if keeps_turn { u64::MAX } else { self.prefetch_bytes(to, id, now) };
+        let bytes_max = if self.large_row_must_wait(to, size(first)) {
+            0
+        } else if keeps_turn {
+            u64::MAX
+        } else {
+            self.prefetch_bytes(to, id, now)
+        };
         Some((id, bytes_max))
     }
 

@@ -54,8 +54,8 @@
 //! | The request ends | [`publishing`] decides the outcomes, and [`divisions`] halves a request that failed |
 //!
 //! These modules decide, and only [`buffers`] changes a buffer. In the simulation, [`invariants`] recomputes all sums
-//! and indexes. The map of [`blocked`] keys saves reads. Two modules decide where a queue begins and ends, and so carry
-//! order: [`floors`] and [`rerouting`].
+//! and indexes. The map of [`blocked`] keys saves reads, and [`large_rows`] leaves memory to small ones.
+//! Two modules decide where a queue begins and ends, and so carry order: [`floors`] and [`rerouting`].
 
 mod admission;
 mod blocked;
@@ -68,6 +68,7 @@ mod floors;
 mod freshness;
 mod inspection;
 mod invariants;
+mod large_rows;
 mod loading;
 mod outlet;
 mod prefetch;
@@ -92,6 +93,7 @@ use queuebox_core::{
 use tokio::time::Instant;
 
 pub use self::{
+    admission::copies_of_each,
     inspection::{Reason, SurveyedRow, WaitReasons},
     outlet::{Flight, Outlet, stored_group},
     publishing::Published,

@@ -35,9 +35,11 @@ pub struct Usage {
     pub bytes: u64,
     /// Cohorts that have buffers.
     pub cohorts: usize,
-    groups: usize,
+    pub groups: usize,
     /// The buffers of groups whose own receivers hang. They are counted again before each scan.
     hanging: usize,
+    /// The same for the subscribers of messages with many copies.
+    pub crowd: usize,
     pub has_skipped_rows: bool,
     /// Rows were skipped of a cohort that is not held.
     pub is_behind: bool,
@@ -81,6 +83,7 @@ impl Outlet {
     pub(super) fn add_buffer(&mut self, id: Cohort, bytes: u64) {
         let (ready, usage) = (&mut self.ready[id], &mut self.usage);
         usage.hanging += usize::from(self.flow.standing(id).hangs_alone);
+        usage.crowd += usize::from(self.flow.is_in_crowd(id));
         usage.cohorts += usize::from(ready.buffers == 0);
         (ready.buffers, ready.bytes) = (ready.buffers + 1, ready.bytes + bytes);
         (usage.buffers, usage.bytes) = (usage.buffers + 1, usage.bytes + bytes);
@@ -89,6 +92,7 @@ impl Outlet {
     pub(super) fn remove_buffer(&mut self, id: Cohort, bytes: u64) {
         let (ready, usage) = (&mut self.ready[id], &mut self.usage);
         usage.hanging = usage.hanging.saturating_sub(self.flow.standing(id).hangs_alone.into());
+        usage.crowd = usage.crowd.saturating_sub(self.flow.is_in_crowd(id).into());
         (ready.buffers, ready.bytes) = (ready.buffers - 1, ready.bytes - bytes);
         (usage.buffers, usage.bytes) = (usage.buffers - 1, usage.bytes - bytes);
         usage.cohorts -= usize::from(ready.buffers == 0);
@@ -128,12 +132,12 @@ impl Outlet {
 
     /// Thousands of separate receivers may hang, so their groups share one prefetch budget: twice their concurrency limit.
     /// Returns whether this cohort is one of them, and this many quarters of that budget are used.
-    fn is_crowded(&self, id: Cohort, quarters: usize) -> bool {
+    fn has_many_hanging(&self, id: Cohort, quarters: usize) -> bool {
         self.usage.hanging * 4 >= self.flow.ceiling().max(SAMPLE) * quarters && self.flow.standing(id).hangs_alone
     }
 
     pub(super) fn admits(&self, id: Cohort, all: PrefetchBudget, now: Instant) -> bool {
-        self.ready[id].buffers < self.share(id, all, now).buffers && !self.is_crowded(id, 4)
+        self.ready[id].buffers < self.share(id, all, now).buffers && !self.has_many_hanging(id, 4)
     }
 
     /// Whether a ready buffer of this cohort is to leave memory. Groups that came first give way only when the
@@ -141,7 +145,7 @@ impl Outlet {
     pub(super) fn must_give_way(&self, id: Cohort, all: PrefetchBudget, now: Instant) -> bool {
         let (ready, own) = (&self.ready[id], self.share(id, all, now));
         let has_too_much = self.usage.buffers * 2 > all.buffers * 3 && ready.buffers > own.buffers;
-        own.buffers == 0 || self.is_crowded(id, 5) || (self.flow.has_groups() && has_too_much && ready.len() > 1)
+        own.buffers == 0 || self.has_many_hanging(id, 5) || (self.flow.has_groups() && has_too_much && ready.len() > 1)
     }
 
     /// Notes that a row stays in the table for now. Returns false for the main cohort, whose destination must do that.
@@ -200,9 +204,15 @@ impl Outlet {
     }
 
     /// The next cohort that has skipped rows and half of its share free, and where to scan for it.
-    pub(super) fn next_scan(&self, all: PrefetchBudget, now: Instant) -> Option<(Cohort, Position)> {
+    pub(super) fn next_scan(
+        &self,
+        all: PrefetchBudget,
+        crowd_has_room: bool,
+        now: Instant,
+    ) -> Option<(Cohort, Position)> {
         let skipped = self.cohorts(now).filter_map(|id| Some((id, self.ready[id].skipped?)));
-        let wanting = skipped.filter(|(id, _)| !self.is_crowded(*id, 3)).filter(|(id, _)| {
+        let skipped = skipped.filter(|(id, _)| crowd_has_room || !self.flow.is_in_crowd(*id));
+        let wanting = skipped.filter(|(id, _)| !self.has_many_hanging(*id, 3)).filter(|(id, _)| {
             let (ready, most) = (&self.ready[*id], self.share(*id, all, now).buffers);
             ready.buffers < most && ready.buffers.saturating_sub(ready.sending.buffers) * 2 <= most
         });
@@ -247,7 +257,7 @@ impl Outlet {
         let are_all_down = self.flow.standing(Cohort::MAIN).are_all_down;
         let to_probe = are_all_down.then(|| self.choose_group_to_probe(now)).flatten();
         let (mut remembered, mut forgotten, mut scan_from, usage) = (0, Vec::new(), None, &mut self.usage);
-        (usage.has_skipped_rows, usage.is_behind, usage.hanging, usage.groups) = Default::default();
+        (usage.has_skipped_rows, usage.is_behind, usage.hanging, usage.crowd, usage.groups) = Default::default();
         for GroupView { index, is_busy, is_in_trouble, holds, .. } in self.flow.groups(now) {
             let group = self.ready.group(index);
             let (skipped, has_buffers) = (group.first_skipped(), group.cohorts.iter().any(|ready| ready.buffers > 0));
@@ -264,6 +274,9 @@ impl Outlet {
                 usage.is_behind |= ready.skipped.is_some() && !holds[kind as usize];
                 if ready.buffers > 0 && self.flow.standing(Cohort { group: index, kind }).hangs_alone {
                     usage.hanging += ready.buffers;
+                }
+                if self.flow.is_in_crowd(Cohort { group: index, kind }) {
+                    usage.crowd += ready.buffers;
                 }
             }
             usage.has_skipped_rows |= skipped.is_some();

@@ -180,6 +180,12 @@ impl Queues {
             }
             // The queue is wanted again when its cohort has the permit, so the first free bytes go to that cohort.
             (Holder::Destination(to), _) if is_full => self.park(to, &queue),
+            (Holder::Destination(to), Some(_))
+                if buffer.keeps_turn()
+                    && buffer.row_bytes().is_some_and(|bytes| self.large_row_must_wait(to, bytes)) =>
+            {
+                self.park(to, &queue)
+            }
             _ if differs => return Some(queue),
             (holder, _) => {
                 if let Holder::Destination(to) = holder {
