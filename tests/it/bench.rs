@@ -143,6 +143,24 @@ async fn bench_measures_endpoints() {
 }
 
 #[tokio::test]
+async fn bench_measures_each_shape_of_neighbours_at_two_sizes() {
+    let url = testkit::postgres().await.url();
+    let words = "bench --suite neighbours --keys 1 --receiver-seconds 1 --output json --database-url";
+    let (status, stdout, stderr) = Process::queuebox(words.split(' ').chain([&*url])).run(PATIENCE * 6).await;
+    assert!(status.success(), "{stderr}");
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let suites = report["suites"].as_array().unwrap();
+    assert_eq!(
+        (suites.len(), &suites[0]["suite"], &suites[17]["suite"]),
+        (18, &"huge-row-1".into(), &"restart-10".into())
+    );
+    assert!(
+        suites.iter().all(|it| it["max_ms"].is_number() && it["buffers_per_message"].as_u64() > Some(0)),
+        "{report}"
+    );
+}
+
+#[tokio::test]
 async fn bench_measures_kafka_without_and_with_batches() {
     let url = testkit::postgres().await.url();
     let words = "bench --suite kafka-keys --messages 60 --messages-few 16 --keys 20 --output json --database-url";

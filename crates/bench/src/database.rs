@@ -82,6 +82,12 @@ impl Database {
         Ok((row.get::<i64, _>(0).unsigned_abs(), row.get::<i64, _>(1).unsigned_abs()))
     }
 
+    /// The pages of the outbox and its indexes that PostgreSQL has read so far, from its cache or not.
+    pub async fn outbox_buffers(&self) -> anyhow::Result<u64> {
+        let sum = "heap_blks_hit + heap_blks_read + idx_blks_hit + idx_blks_read";
+        self.count(&format!("SELECT {sum} FROM pg_statio_user_tables WHERE relname = 'outbox'")).await
+    }
+
     /// A connection to it, on PostgreSQL.
     ///
     /// # Errors

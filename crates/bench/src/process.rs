@@ -91,6 +91,12 @@ impl<'a> Program<'a> {
         Ok(program)
     }
 
+    /// Gives its workers a console without a login.
+    pub fn with_console(mut self) -> Self {
+        self.relay["admin"] = json!({ "enabled": true, "insecure": true });
+        self
+    }
+
     /// Starts workers, and waits until they have shared the lanes and receive webhooks.
     pub async fn start(&self, workers: u64, database: &Database) -> anyhow::Result<Fleet> {
         let mut fleet = self.run(workers).await?;
@@ -140,7 +146,7 @@ impl<'a> Program<'a> {
         let mut input = child.stdin.take().context("no standard input")?;
         let written = input.write_all(manifests.join("\n---\n").as_bytes()).await;
         written.with_context(|| format!("{} does not read manifests", self.path.display()))?;
-        Ok(Process { data_port, ..Process::without_port(child) })
+        Ok(Process { data_port, management_port, ..Process::without_port(child) })
     }
 }
 
@@ -174,6 +180,20 @@ impl Fleet {
     /// Where the workers receive webhooks.
     pub fn data_ports(&self) -> Vec<SocketAddr> {
         self.processes.iter().map(|process| process.data_port).collect()
+    }
+
+    /// Where the workers have their consoles.
+    pub fn management_ports(&self) -> Vec<SocketAddr> {
+        self.processes.iter().map(|process| process.management_port).collect()
+    }
+
+    /// Asks each worker to stop, and waits for its end.
+    pub async fn stop(self) -> anyhow::Result<()> {
+        for mut process in self.processes {
+            process.terminate().await?;
+            process.child.wait().await?;
+        }
+        Ok(())
     }
 
     /// Waits for `work`, and fails if a worker exits meanwhile. The fleet must not be empty.
@@ -231,11 +251,13 @@ pub struct Process {
     id: u32,
     /// Where it receives webhooks.
     data_port: SocketAddr,
+    management_port: SocketAddr,
 }
 
 impl Process {
     fn without_port(child: Child) -> Self {
-        Self { id: child.id().unwrap_or_default(), child, data_port: ([127, 0, 0, 1], 0).into() }
+        let none = SocketAddr::from(([127, 0, 0, 1], 0));
+        Self { id: child.id().unwrap_or_default(), child, data_port: none, management_port: none }
     }
 
     /// Asks it to stop, as Kubernetes does.

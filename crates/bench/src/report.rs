@@ -30,7 +30,7 @@ pub struct Measured {
     pub p95_ms: Option<f64>,
     /// Of the same, 99 in 100 are below.
     pub p99_ms: Option<f64>,
-    /// The longest of the same. In JSON only in `rollout`.
+    /// The longest of the same. In JSON only in `rollout` and `neighbours`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_ms: Option<f64>,
     /// Processor time of relay and database server together.
@@ -76,6 +76,9 @@ pub struct Measured {
     /// The most sockets that the workers of the suites with endpoints have had open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peak_sockets: Option<usize>,
+    /// The pages of the outbox and its indexes that the database has read for each delivery in `neighbours`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buffers_per_message: Option<u64>,
     /// Messages that were counted.
     #[serde(skip)]
     pub messages: u64,
@@ -192,6 +195,7 @@ impl Report {
             );
             text.extend(suite.max_ms.map(|ms| format!("\n{}: the longest wait was {ms:.0} ms", suite.suite)));
             text.extend(suite.peak_sockets.map(|count| format!("\n{}: at most {count} sockets", suite.suite)));
+            text.extend(suite.buffers_per_message.map(|count| format!("\n{}: {count} buffers a message", suite.suite)));
             text.extend(suite.threads.map(|threads| format!("\n{}: {threads} threads", suite.suite)));
             let (Some(rate), Some(connections)) = (suite.transactions_per_second, suite.connections) else { continue };
             text += &format!("\n{}: {rate:.1} transactions/s, {connections} connections", suite.suite);

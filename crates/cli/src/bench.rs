@@ -12,7 +12,7 @@ pub struct Options {
     /// inbox-http, inbox-nats, inbox-kafka, inbox-rabbitmq, latency, depth, held, snapshot, backlog, forward, fan-out,
     /// unique-keys, no-key, steady, idle, pull, pull-hot, sqs, failing-tenant, rate-limited, two-threads, import, outage,
     /// groups, report, paused, discard, conditions, bare-updates, batch, batch-far, batch-far-one-key, endpoints,
-    /// endpoints-failing, endpoints-table, kafka-keys, rates, rollout. Default: those up to latency.
+    /// endpoints-failing, endpoints-table, kafka-keys, rates, rollout, neighbours. Default: those up to latency.
     #[arg(long, value_delimiter = ',', value_name = "NAME,…")]
     suite: Vec<Suite>,
 
@@ -29,7 +29,7 @@ pub struct Options {
     #[arg(long, default_value_t = 4_000, value_parser = clap::value_parser!(u64).range(1..))]
     messages_few: u64,
 
-    /// Number of different keys.
+    /// Number of different keys. The sizes of `neighbours` grow with it.
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
 
@@ -53,7 +53,8 @@ pub struct Options {
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..))]
     idle_seconds: u64,
 
-    /// Length of `failing-tenant`, `rate-limited`, `two-threads`, `import`, `outage` and each rate of `rates`, in seconds.
+    /// Length of `failing-tenant`, `rate-limited`, `two-threads`, `import`, `outage`, each rate of `rates` and each shape of
+    /// `neighbours`, in seconds.
     /// The request in `rollout` hangs for as long, but for at most 25 seconds.
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     receiver_seconds: u64,

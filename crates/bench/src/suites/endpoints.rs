@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, Executor};
 use tokio::net::TcpSocket;
 
@@ -49,9 +49,20 @@ async fn prepare<'a>(
     let mut connection = database.connect().await?;
     connection.execute(AssertSqlSafe(table)).await?;
     connection.execute("VACUUM ANALYZE endpoints").await?;
-    let from = json!({ "table": "endpoints", "tenant": "{{ key }}", "allowHttp": true, "allowPrivateAddresses": true });
-    let settings = json!({ "http": { "endpointsFrom": from, "timeout": "10s" } });
-    Program::migrate_with(&stage.options.program, database, &receivers[..1], &settings).await
+    Program::migrate_with(&stage.options.program, database, &receivers[..1], &destination("{{ key }}")).await
+}
+
+/// The `spec` of a Destination for the table `endpoints`.
+pub fn destination(tenant: &str) -> Value {
+    let from = json!({ "table": "endpoints", "tenant": tenant, "allowHttp": true, "allowPrivateAddresses": true });
+    json!({ "http": { "endpointsFrom": from, "timeout": "10s" } })
+}
+
+/// A socket that does not listen refuses connections, and keeps other programs off its port.
+pub fn refusing_socket() -> std::io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.bind(([127, 0, 0, 1], 0).into())?;
+    Ok(socket)
 }
 
 pub async fn fan_out(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Measured> {
@@ -104,9 +115,7 @@ pub async fn failing(stage: &Stage<'_>, database: &Database) -> anyhow::Result<M
     let seen = Seen::new(steps * (each - 2), true);
     let mut addresses = vec![receiver(&aside, &seen, count).await?; each as usize];
     addresses[0] = Receiver::start_far_away(&aside, Duration::from_secs(11), |_| ()).await?.address;
-    // A socket that does not listen refuses connections, and keeps other programs off its port.
-    let refusing = TcpSocket::new_v4()?;
-    refusing.bind(([127, 0, 0, 1], 0).into())?;
+    let refusing = refusing_socket()?;
     addresses[1] = refusing.local_addr()?;
     let program = prepare(stage, database, (count, 1), &addresses).await?;
     let mut fleet = program.start(stage.options.workers, database).await?;

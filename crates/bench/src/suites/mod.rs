@@ -6,6 +6,7 @@ mod batches;
 mod endpoints;
 mod inbox;
 mod kafka_keys;
+mod neighbours;
 mod outbox;
 mod pull;
 mod rates;
@@ -134,11 +135,13 @@ pub enum Suite {
     Rates,
     /// The longest wait during a rolling update, scaling and a kill, next to a request that hangs.
     Rollout,
+    /// Healthy messages next to a row or a tenant that could stop them, in nine shapes of two sizes each.
+    Neighbours,
 }
 
 impl Suite {
     /// All of them, in the order of the list.
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 50] = [
         Self::Naive,
         Self::ClaimBatch,
         Self::Null,
@@ -188,6 +191,7 @@ impl Suite {
         Self::KafkaKeys,
         Self::Rates,
         Self::Rollout,
+        Self::Neighbours,
     ];
 
     /// What runs when nothing else is asked for: those up to `latency`.
@@ -253,6 +257,7 @@ impl Suite {
             Self::KafkaKeys => "kafka-keys",
             Self::Rates => "rates",
             Self::Rollout => "rollout",
+            Self::Neighbours => "neighbours",
         }
     }
 }
@@ -328,6 +333,7 @@ impl<'a> Stage<'a> {
             Suite::KafkaKeys => Box::pin(kafka_keys::run(self, &database)).await,
             Suite::Rates => Box::pin(rates::run(self)).await,
             Suite::Rollout => Box::pin(rollout::run(self)).await,
+            Suite::Neighbours => Box::pin(neighbours::run(self)).await,
             Suite::Groups => Box::pin(workloads::groups(self, &database)).await,
             Suite::Report => Box::pin(bad_days::report(self, &database)).await,
             Suite::Paused => Box::pin(bad_days::paused(self, &database)).await,
