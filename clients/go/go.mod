@@ -1,3 +1,3 @@
 module github.com/alternayte/queuebox/clients/go
 
-go 1.24
+go 1.27

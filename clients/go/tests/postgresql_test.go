@@ -122,7 +122,7 @@ func TestContract17TheExampleOfTheREADMERunsWithThePackedModule(t *testing.T) {
 	_, example, _ := strings.Cut(read("../README.md"), "```go\n")
 	example, _, _ = strings.Cut(example, "```")
 	put(project, "main.go", example)
-	put(project, "go.mod", "module example\n\ngo 1.26\n\nrequire (\n"+path+" "+version+"\ngithub.com/jackc/pgx/v5 v5.13.0\n)\n")
+	put(project, "go.mod", "module example\n\ngo 1.27\n\nrequire (\n"+path+" "+version+"\ngithub.com/jackc/pgx/v5 v5.14.1\n)\n")
 	environment, err := exec.Command("go", "env", "GOMODCACHE", "GOPROXY").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 module queuebox.dev/tests/cluster/tools
 
-go 1.25.0
+go 1.27
 
 tool (
 	github.com/yuin/gopher-lua/cmd/glua
