@@ -21,21 +21,21 @@
     <dependency>
       <groupId>io.micrometer</groupId>
       <artifactId>micrometer-core</artifactId>
-      <version>1.16.5</version>
+      <version>1.18.1</version>
       <scope>provided</scope>
     </dependency>
     <!-- The compiler warns without the annotations of Health. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-annotations</artifactId>
-      <version>2.21</version>
+      <version>2.23</version>
       <scope>provided</scope>
     </dependency>
     <!-- Spring Boot 3 has its health indicators in another package. -->
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-actuator</artifactId>
-      <version>3.5.7</version>
+      <version>3.5.16</version>
       <scope>provided</scope>
     </dependency>
   </dependencies>

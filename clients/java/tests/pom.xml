@@ -18,7 +18,7 @@
 
   <properties>
     <tested-spring-boot.version>${spring-boot.version}</tested-spring-boot.version>
-    <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Duser.timezone=America/St_Johns -XX:DumpLoadedClassList=target/classes.txt</argLine>
+    <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC --enable-native-access=ALL-UNNAMED -Duser.timezone=America/St_Johns -XX:DumpLoadedClassList=target/classes.txt</argLine>
     <maven.test.redirectTestOutputToFile>true</maven.test.redirectTestOutputToFile>
   </properties>
 
@@ -39,8 +39,8 @@
     <dependency><groupId>org.mariadb.jdbc</groupId><artifactId>mariadb-java-client</artifactId></dependency>
     <dependency><groupId>org.xerial</groupId><artifactId>sqlite-jdbc</artifactId></dependency>
     <!-- The MySQL and MariaDB servers of the tests listen only on a Unix socket. -->
-    <dependency><groupId>com.kohlschutter.junixsocket</groupId><artifactId>junixsocket-mysql</artifactId><version>2.10.1</version></dependency>
-    <dependency><groupId>com.kohlschutter.junixsocket</groupId><artifactId>junixsocket-native-common</artifactId><version>2.10.1</version></dependency>
+    <dependency><groupId>com.kohlschutter.junixsocket</groupId><artifactId>junixsocket-mysql</artifactId><version>2.11.1</version></dependency>
+    <dependency><groupId>com.kohlschutter.junixsocket</groupId><artifactId>junixsocket-native-common</artifactId><version>2.11.1</version></dependency>
   </dependencies>
 
   <build>
