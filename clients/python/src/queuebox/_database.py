@@ -7,9 +7,8 @@ end without an event loop.
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
-Tx = TypeVar("Tx")
 Row = Mapping[str, Any]
 
 
@@ -23,7 +22,7 @@ class Result(NamedTuple):
     changed: int
 
 
-class Transaction(ABC, Generic[Tx]):
+class Transaction[Tx](ABC):
     driver: Any
     """The connection of the driver itself."""
     committed_at: float | None = None
@@ -48,7 +47,7 @@ class Transaction(ABC, Generic[Tx]):
         """Gives the pool its place back, and keeps the connection from any later use. The handler may still run."""
 
 
-class Adapter(ABC, Generic[Tx]):
+class Adapter[Tx](ABC):
     dialect: str
     can_listen: bool
     connections: int | None = None
@@ -83,14 +82,14 @@ class Adapter(ABC, Generic[Tx]):
         """Closes what belongs to the current thread."""
 
 
-class Database(Generic[Tx]):
+class Database[Tx]:
     """A database for `InboxWorker`, from a function such as `from_pool`. Its handlers get a `Tx`."""
 
     def __init__(self, _adapter: Adapter[Tx], /) -> None:
         self._adapter = _adapter
 
 
-class AsyncDatabase(Generic[Tx]):
+class AsyncDatabase[Tx]:
     """A database for `AsyncInboxWorker`, from a function such as `from_async_pool`. Its handlers get a `Tx`."""
 
     def __init__(self, _adapter: Adapter[Tx], /) -> None:

@@ -5,7 +5,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager
 from logging import ERROR, WARNING
-from typing import Any, TypeVar
+from typing import Any
 
 from ._database import Adapter, Result, Row, Transaction
 from ._deadlines import Deadline, Deadlines
@@ -18,7 +18,6 @@ from ._sql import LIMIT_IDLE_TIME, statements
 from ._threads import Threads
 from ._tracing import untraced
 
-T = TypeVar("T")
 UNKNOWN_THREAD = 1094
 # After this number of full batches in a row, the worker tries `take`. clients/sql/README.md has the rule.
 BACKLOG_BATCHES = 4
@@ -45,7 +44,7 @@ class Inbox:
         self._full_batches = 0
         self._common = {"source": options.source, "lease_ms": round(options.lease * 1000)}
 
-    def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
+    def start[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
         """Starts something that uses the database, in a thread if the driver blocks."""
         return self.threads.run(work) if self.threads else asyncio.create_task(work)
 
@@ -84,7 +83,7 @@ class Inbox:
                 self.report(WARNING, "cannot name a session, so its locks would outlast a lost node", None, error)
             self._has_warned_of_name = True
 
-    async def transact(self, work: Callable[[Transaction[Any]], Awaitable[T]]) -> T:
+    async def transact[T](self, work: Callable[[Transaction[Any]], Awaitable[T]]) -> T:
         """Runs work in a transaction of its own, and waits for it no longer than a lease."""
         deadline, end = Deadline(), time.monotonic() + self.options.lease
         late = "the database did not respond within a lease"

@@ -6,9 +6,8 @@ import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 Job = tuple[Coroutine[Any, Any, Any], contextvars.Context, asyncio.Future[Any]]
 
 
@@ -23,7 +22,7 @@ class Threads:
         self._all: dict[SimpleQueue[Job | None], threading.Thread] = {}
         self._idle: list[SimpleQueue[Job | None]] = []
 
-    def run(self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Future[T]:
         """Runs a coroutine that never suspends."""
         if not self._idle:
             jobs: SimpleQueue[Job | None] = SimpleQueue()

@@ -5,10 +5,10 @@ import inspect
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from dataclasses import replace
-from typing import Any, Generic
+from typing import Any
 
 from ._attempt import Handler
-from ._database import Adapter, AsyncDatabase, Database, Tx
+from ._database import Adapter, AsyncDatabase, Database
 from ._dispatcher import Dispatcher
 from ._errors import AttemptError
 from ._inbox import Inbox
@@ -18,7 +18,7 @@ from ._options import Options
 from ._threads import Threads
 
 
-class InboxWorker(Generic[Tx]):
+class InboxWorker[Tx]:
     """Handles the messages of one source in threads.
 
     A handler gets a message and a transaction. The worker commits that together with the mark that the message is
@@ -61,7 +61,7 @@ class InboxWorker(Generic[Tx]):
             return asyncio.run(self._runner.run(call, threads, only_due=only_due))
 
 
-class AsyncInboxWorker(Generic[Tx]):
+class AsyncInboxWorker[Tx]:
     """Like `InboxWorker`, but handles messages in tasks of the running event loop."""
 
     def __init__(self, database: AsyncDatabase[Tx], options: Options) -> None:

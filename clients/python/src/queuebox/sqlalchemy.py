@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from sqlalchemy import Connection, Engine, QueuePool, event, text
@@ -24,17 +24,15 @@ if TYPE_CHECKING:
 
 __all__ = ["from_async_sessionmaker", "from_sessionmaker", "publish", "publish_async"]
 
-_S = TypeVar("_S", bound=Session)
-_A = TypeVar("_A", bound="AsyncSession")
 _text = lru_cache(text)
 
 
-def from_sessionmaker(sessions: sessionmaker[_S]) -> Database[_S]:
+def from_sessionmaker[S: Session](sessions: sessionmaker[S]) -> Database[S]:
     """Handlers get a session in the worker's transaction. Its `commit` and `rollback` only end a savepoint."""
     return Database(_Adapter(sessions, getattr(sessions, "kw", {}).get("bind")))
 
 
-def from_async_sessionmaker(sessions: async_sessionmaker[_A]) -> AsyncDatabase[_A]:
+def from_async_sessionmaker[S: AsyncSession](sessions: async_sessionmaker[S]) -> AsyncDatabase[S]:
     """Handlers get a session in the worker's transaction. Its `commit` and `rollback` only end a savepoint."""
     engine = getattr(sessions, "kw", {}).get("bind")
     return AsyncDatabase(_AsyncAdapter(sessions, getattr(engine, "sync_engine", None)))

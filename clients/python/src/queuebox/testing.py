@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Coroutine, Mapping
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from uuid import uuid4
 
 from ._database import Adapter, AsyncDatabase, Database, Row
@@ -13,8 +13,6 @@ from ._outbox import TOMBSTONE, OutboxMessage
 from ._sql import quote, read, table
 
 __all__ = ["AsyncTables", "Tables"]
-
-_T = TypeVar("_T")
 
 
 class AsyncTables:
@@ -117,11 +115,11 @@ class Tables:
         return _finish(self._tables.published())
 
 
-def _finish(work: Coroutine[Any, Any, _T]) -> _T:
+def _finish[T](work: Coroutine[Any, Any, T]) -> T:
     try:
         work.send(None)
     except StopIteration as end:
-        return cast(_T, end.value)
+        return cast(T, end.value)
     raise AssertionError("a blocking driver never suspends")
 
 
