@@ -76,6 +76,21 @@ def test_the_time_limit_ends_a_query(shop: Shop) -> None:
     assert shop.sql("SELECT state, last_error FROM inbox") == [("dead", "handler: exceeded its time limit of 100ms")]
 
 
+@pytest.mark.parametrize("shop", ["django sqlite", "sqlalchemy sqlite"], indirect=True)
+def test_the_time_limit_ends_a_handler_that_repeats_its_interrupted_query(shop: Shop) -> None:
+    async def hang(message: Message, tx: Any) -> None:
+        for _ in range(3):
+            with suppress(Exception):
+                shop.stack.execute(
+                    tx, "WITH RECURSIVE n AS (SELECT 1 UNION ALL SELECT 1 FROM n) SELECT count(*) FROM n"
+                )
+
+    shop.receive("1")
+    with pytest.raises(Exception, match="time limit"):
+        shop.handle_due(hang, handler_timeout=0.1, max_attempts=1)
+    assert shop.sql("SELECT state, last_error FROM inbox") == [("dead", "handler: exceeded its time limit of 100ms")]
+
+
 @only("postgresql")
 def test_the_driver_does_not_parse_payloads(shop: Shop) -> None:
     payloads, seen = ['"7"', "0.12345678901234567890123", "9" * 5000], []

@@ -265,7 +265,7 @@ class Attempt:
         try:
             try:
                 if inbox.dialect == "sqlite":
-                    await self._roll_back_sqlite(tx.driver)
+                    await self._roll_back_sqlite(tx)
                 if inbox.threads:
                     await inbox.start(tx.discard())
                 else:
@@ -283,11 +283,15 @@ class Attempt:
         except Exception as error:  # noqa: BLE001 - Each driver has errors of its own.
             inbox.report(WARNING, "cannot cancel the query of a handler", self.row, error)
 
-    async def _roll_back_sqlite(self, driver: Any) -> None:
+    async def _roll_back_sqlite(self, tx: Transaction[Any]) -> None:
         """Interrupts the handler's queries until the rollback gets its turn. An interruption can hit that too."""
+        tx.is_cancelled = True
+        if self._inbox.threads:
+            # A statement that has just passed that check must reach SQLite before `freeze_sqlite` waits for it.
+            await asyncio.sleep(0.1)
         for _ in range(3):
             with suppress(Exception):
-                freezing = self._inbox.start(freeze_sqlite(driver))
+                freezing = self._inbox.start(freeze_sqlite(tx.driver))
                 while (await asyncio.wait([freezing], timeout=0.1))[1]:
-                    await result_of(driver.interrupt())
+                    await result_of(tx.driver.interrupt())
                 return freezing.result()

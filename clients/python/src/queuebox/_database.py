@@ -9,6 +9,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Any, NamedTuple
 
+from ._errors import AttemptError
+
 Row = Mapping[str, Any]
 
 
@@ -29,6 +31,13 @@ class Transaction[Tx](ABC):
     """The monotonic time of the commit. An adapter whose framework runs hooks afterwards sets it before them."""
     last_statement: tuple[str, Row] | None = None
     """The adapter runs it after the commit or rollback, and closes the connection if that fails."""
+    is_cancelled = False
+    """Set on SQLite, whose connection the worker can only use while the handler does not."""
+
+    def refuse_if_cancelled(self, *_: object) -> None:
+        """Adapters of a blocking SQLite driver call this before each statement of a handler."""
+        if self.is_cancelled:
+            raise AttemptError("the attempt is cancelled, and its transaction has ended")
 
     @abstractmethod
     async def execute(self, sql: str, parameters: Row | None = None) -> Result:

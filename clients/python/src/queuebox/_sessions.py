@@ -35,5 +35,10 @@ def close_psycopg(connection: Any) -> None:
 
 async def freeze_sqlite(driver: Any) -> None:
     """Rolls back, and refuses all later writes. SQLite has no session that could be ended."""
+    if hasattr(driver, "serialize"):
+        # Most calls of sqlite3 wait for a running query without releasing the GIL, so that no thread could interrupt
+        # that query. This one releases it, and then fails because the schema does not exist.
+        with suppress(driver.OperationalError):
+            driver.serialize(name="queuebox_none")
     await result_of(driver.execute("PRAGMA query_only = ON"))
     await result_of(driver.rollback())

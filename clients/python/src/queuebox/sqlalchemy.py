@@ -161,6 +161,8 @@ class _Transaction(Transaction[Any]):
 
     @asynccontextmanager
     async def for_handler(self) -> AsyncIterator[Any]:
+        if self._connection.dialect.name == "sqlite":
+            event.listen(self._connection, "before_cursor_execute", self.refuse_if_cancelled)
         session = self._sessions(bind=self._connection, join_transaction_mode="create_savepoint")
         with _pin(session, self._connection):
             yield self._afterwards.enter_context(session)

@@ -81,13 +81,20 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
         token = handler_connection.set(self._connection)
         # A new connection would commit each write at once.
         vars(self._connection)["connect"] = _refuse_to_connect
+        # Django's `execute_wrapper` would remove the last wrapper, which may be one that the handler has added.
+        self._connection.execute_wrappers.insert(0, self._execute_for_handler)
         try:
             yield self._connection
         finally:
+            self._connection.execute_wrappers.remove(self._execute_for_handler)
             del vars(self._connection)["connect"]
             handler_connection.reset(token)
         if self._connection.get_rollback():
             raise AttemptError("left the transaction marked for rollback: catch database errors around an atomic()")
+
+    def _execute_for_handler(self, execute: Callable[..., Any], *arguments: Any) -> Any:
+        self.refuse_if_cancelled()
+        return execute(*arguments)
 
     async def discard(self) -> None:
         self._is_discarded = True
