@@ -20,12 +20,12 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 40
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
       # As in .ci/steps.sh, which has the reasons.
       CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal --component rustfmt
+      - run: rustup toolchain install 1.100 --profile minimal --component rustfmt
       - run: cargo fmt --all --check
       - run: ./dev run
       - run: ./dev test
@@ -36,6 +36,9 @@ jobs:
     outputs: {commands: "${{ steps.list.outputs.commands }}"}
     steps:
       - uses: actions/checkout@v6
+      - &python
+        uses: actions/setup-python@v6
+        with: {python-version-file: .python-version}
       - id: list
         shell: bash
         run: |
@@ -52,7 +55,7 @@ jobs:
     # The tests install Debian's packages. Their Kubernetes node needs privileges, and can't divide the
     # cgroup of a container that has processes in its root.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --cgroupns=host --init --shm-size=2g
     timeout-minutes: 90
     # The C# library is tested with the drivers that its users install.
@@ -62,14 +65,24 @@ jobs:
         # The part `upgrade` builds the last release.
         with: {fetch-depth: 0}
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26", cache-dependency-path: "clients/go/**/go.sum"}
+        with: {go-version: "1.27", cache-dependency-path: "clients/go/**/go.sum"}
+      - uses: actions/setup-node@v6
+        with: {node-version: "26"}
+      - uses: actions/setup-java@v5
+        with: {distribution: temurin, java-version: "25"}
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - name: Install what the container lacks
         run: |
           rustup component add clippy rustfmt
           apt-get update
-          apt-get install -y --no-install-recommends python3-pip openjdk-17-jdk-headless maven unzip
+          apt-get install -y --no-install-recommends unzip
+          # The action for Python has no builds for Debian.
+          micromamba create --quiet --yes --prefix /opt/python --override-channels --channel conda-forge "python=$(cat .python-version)" pip
+          # Its other programs, such as openssl and sqlite3, must not hide those of Debian.
+          mkdir /opt/python/only && ln -s ../bin/python3 /opt/python/only/python3
+          echo /opt/python/only >> "$GITHUB_PATH"
+          .github/workflows/install-maven
           # The checkout belongs to the user of the runner, and the container runs as root.
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/cache@v5
@@ -98,8 +111,8 @@ jobs:
       RUSTDOCFLAGS: -D warnings -A rustdoc::private_intra_doc_links
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: cargo +1.95 doc --workspace --no-deps --locked
+      - run: rustup toolchain install 1.100 --profile minimal
+      - run: cargo +1.100 doc --workspace --no-deps --locked
 
   # No other job has a SQL Server. It is skipped until the repository variable is set: see compose.yaml.
   sqlserver:
@@ -107,13 +120,14 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
       QUEUEBOX_TEST_SQLSERVER_URL: sqlserver://sa:Canary-7731-mssql@127.0.0.1:1433
       SQLSERVER_IMAGE: ${{ vars.SQLSERVER_IMAGE }}
     steps:
       - uses: actions/checkout@v6
+      - *python
       - run: docker compose --profile sqlserver up --detach --wait sqlserver
-      - run: rustup toolchain install 1.95 --profile minimal --component clippy
+      - run: rustup toolchain install 1.100 --profile minimal --component clippy
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - run: .ci/full sqlserver

@@ -47,8 +47,8 @@ jobs:
       matrix:
         include:
           # An older glibc than that of the runner, so that the program starts on older distributions too.
-          - {target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.95-bookworm"}
-          - {target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm, container: "rust:1.95-bookworm"}
+          - {target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04, container: "rust:1.100-bookworm"}
+          - {target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm, container: "rust:1.100-bookworm"}
           - {target: aarch64-apple-darwin, runner: macos-15, container: ""}
     runs-on: ${{ matrix.runner }}
     container: ${{ matrix.container }}
@@ -58,7 +58,7 @@ jobs:
       - if: runner.os == 'Linux'
         run: apt-get update && apt-get install -y --no-install-recommends cmake pkg-config libssl-dev zlib1g-dev libdigest-sha-perl
       - if: runner.os == 'macOS'
-        run: brew install cmake openssl@3 && rustup toolchain install 1.95 && rustup default 1.95
+        run: brew install cmake openssl@3 && rustup toolchain install 1.100 && rustup default 1.100
       # With OpenSSL inside, the program needs nothing that a fresh machine lacks.
       - name: Build
         env: {OPENSSL_STATIC: "1"}
@@ -139,15 +139,22 @@ jobs:
   files:
     needs: join
     runs-on: ubuntu-24.04
-    env: {RUSTUP_TOOLCHAIN: "1.95"}
+    env: {RUSTUP_TOOLCHAIN: "1.100"}
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install 1.95 --profile minimal
+      - run: rustup toolchain install 1.100 --profile minimal
       - &helm
         uses: azure/setup-helm@v4
         with: {version: v3.19.5}
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26", cache: false}
+        with: {go-version: "1.27", cache: false}
+      - uses: actions/setup-node@v6
+        with: {node-version: "26"}
+      - uses: actions/setup-python@v6
+        with: {python-version-file: .python-version}
+      - uses: actions/setup-java@v5
+        with: {distribution: temurin, java-version: "25"}
+      - run: .github/workflows/install-maven
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - uses: actions/download-artifact@v7
