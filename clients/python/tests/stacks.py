@@ -9,6 +9,8 @@ SOCKET = os.environ.get("QUEUEBOX_TEST_MYSQL_SOCKET")
 CONNECTIONS = 20
 # Further arguments for the connections of psycopg's pools.
 PSYCOPG: dict[str, Any] = {}
+# With TLS, the proxy of the contract tests could not read the statements.
+PYMYSQL = {"ssl_disabled": True}
 # Behind a pooler, SQLAlchemy's first queries and its pings need these. Its cache of statements stays on.
 ASYNCPG = {"statement_cache_size": 0, "prepared_statement_name_func": lambda: str(uuid.uuid4())}
 
@@ -36,7 +38,7 @@ def configure_django(**databases: tuple[str, str]) -> None:
             import pymysql
 
             pymysql.install_as_MySQLdb()
-            found[alias] |= {"HOST": SOCKET, "USER": "root"}
+            found[alias] |= {"HOST": SOCKET, "USER": "root", "OPTIONS": PYMYSQL}
     settings.configure(DATABASES=found, INSTALLED_APPS=["queuebox.django"], LOGGING_CONFIG=None)
     django.setup(set_prefix=False)
 
@@ -87,7 +89,8 @@ def connect_sqlalchemy(stack: str, address: str) -> Stack:
         return session.execute(text(sql))
 
     if stack == "sqlalchemy":
-        engine = create_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True)
+        more = PYMYSQL if "pymysql" in address else {}
+        engine = create_engine(address, pool_size=CONNECTIONS, max_overflow=0, pool_pre_ping=True, connect_args=more)
         blocking = sessionmaker(engine)
         return Stack(ours.from_sessionmaker(blocking), execute, ours.publish, engine.dispose, blocking.begin)
     more = ASYNCPG if "asyncpg" in address else {}
