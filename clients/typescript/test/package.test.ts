@@ -24,7 +24,7 @@ test("17 the examples run with the packed package and the documented permissions
   // What `npm test` has built is packed as it is.
   const packed = run("npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", project, root).trim();
   writeFileSync(join(project, "package.json"), '{ "private": true, "type": "module" }');
-  run("npm", "install", "--silent", "--prefer-offline", `./${packed}`, "pg", "@types/pg", "@types/node@24");
+  run("npm", "install", "--silent", "--prefer-offline", `./${packed}`, "pg", "@types/pg", "@types/node@26");
   const examples = { "readme.ts": "README.md", "guide.ts": "../../docs/guide/consume.md" };
   for (const [file, page] of Object.entries(examples)) writeFileSync(join(project, file), block(page, "ts"));
   const strict = ["--noEmit", "--strict", "--module", "nodenext", "--target", "es2023", "--types", "node"];

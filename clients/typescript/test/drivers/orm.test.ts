@@ -26,7 +26,7 @@ const java = "java -XX:TieredStopAtLevel=1 -cp '.:lib/*' Main";
 const applications: Record<string, { files: string[]; install: string; migrate: string; publish: string; test?: string }> = {
   django: {
     files: ["shop/outbox.py", "shop/tests.py"],
-    install: pip("django==5.2.*"),
+    install: pip("django==6.1.*"),
     migrate: "python3 manage.py makemigrations shop && python3 manage.py migrate",
     publish: "python3 manage.py shell -c 'from shop.outbox import place_order; place_order(7)'",
     test: "python3 manage.py test --noinput 2>&1 | grep -A2 'Ran 1 test' | grep OK",
