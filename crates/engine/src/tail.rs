@@ -116,7 +116,7 @@ impl Tail {
     /// Watches from now on; `None` = too many do.
     pub fn watch(&self) -> Option<Watch> {
         let room = |watchers: usize| (watchers < WATCHERS_MAX).then_some(watchers + 1);
-        self.watchers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, room).ok()?;
+        self.watchers.try_update(Ordering::Relaxed, Ordering::Relaxed, room).ok()?;
         Some(Watch { receiver: self.sender.subscribe(), watchers: self.watchers.clone() })
     }
 }

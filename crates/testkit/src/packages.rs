@@ -23,9 +23,7 @@ pub fn target_dir() -> PathBuf {
 /// The directory of the profile, for instance `target/debug`, of the running test.
 pub(crate) fn profile_dir() -> Option<PathBuf> {
     let exe = std::env::current_exe().ok()?;
-    let dir = exe.parent()?;
-    let dir = if dir.ends_with("deps") { dir.parent()? } else { dir };
-    Some(dir.to_path_buf())
+    exe.ancestors().find(|dir| dir.join(".cargo-lock").exists()).map(Path::to_path_buf)
 }
 
 /// Where `./dev packages` keeps what no Debian package brings (NATS, Kafka): `QUEUEBOX_CACHE`, else

@@ -107,7 +107,7 @@ impl Authority {
 
     /// What [`crate::Recorder::start_tls`] needs to be `identity`, which speaks HTTP/1.1.
     pub fn server_config(&self, identity: &Identity) -> rustls::ServerConfig {
-        let builder = rustls::ServerConfig::builder().with_no_client_auth();
+        let builder = server_builder().with_no_client_auth();
         with_identity(builder, identity).unwrap_or_else(|error| panic!("{error:#}"))
     }
 
@@ -116,11 +116,21 @@ impl Authority {
         let config = || -> Result<rustls::ServerConfig> {
             let mut roots = rustls::RootCertStore::empty();
             roots.add(CertificateDer::from_pem_file(self.ca_path())?)?;
-            let verifier = rustls::server::WebPkiClientVerifier::builder(Arc::new(roots)).build()?;
-            with_identity(rustls::ServerConfig::builder().with_client_cert_verifier(verifier), identity)
+            let verifier =
+                rustls::server::WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider()).build()?;
+            with_identity(server_builder().with_client_cert_verifier(verifier), identity)
         };
         config().unwrap_or_else(|error| panic!("{error:#}"))
     }
+}
+
+fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    rustls::crypto::aws_lc_rs::default_provider().into()
+}
+
+fn server_builder() -> rustls::ConfigBuilder<rustls::ServerConfig, rustls::WantsVerifier> {
+    let builder = rustls::ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    builder.unwrap_or_else(|error| panic!("{error}"))
 }
 
 impl Default for Authority {

@@ -45,7 +45,7 @@ impl Sender {
         let answers = Arc::<Mutex<Vec<(String, u16)>>>::default();
         let noted = answers.clone();
         let posting = tokio::spawn(async move {
-            for n in 0.. {
+            for n in 0..=i32::MAX {
                 let id = format!("hook-{n}");
                 let answer = worker.post("hooks", json!({ "id": id, "n": n }).to_string()).await;
                 noted.lock().unwrap().push((id, answer.status));

@@ -11,6 +11,7 @@ use queuebox_testkit::{self as testkit, Answer, Authority, CANARY, Identity, Rec
 use rustls::{
     DigitallySignedStruct, DistinguishedName, RootCertStore, SignatureScheme,
     crypto::CryptoProvider,
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject},
     server::{
         ClientHello, ResolvesServerCert, WebPkiClientVerifier,
@@ -81,7 +82,7 @@ fn verifier(authorities: &[&Authority]) -> Arc<dyn ClientCertVerifier> {
     for authority in authorities {
         roots.add(CertificateDer::from_pem_file(authority.ca_path()).unwrap()).unwrap();
     }
-    WebPkiClientVerifier::builder(Arc::new(roots)).build().unwrap()
+    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), default_provider().into()).build().unwrap()
 }
 
 impl ResolvesServerCert for Door {
@@ -140,8 +141,11 @@ async fn certificates_of_a_receiver_change_under_way_on_mysql() {
         admits: Mutex::new(verifier(&[&old])),
         seen: Mutex::default(),
     });
-    let mut config =
-        rustls::ServerConfig::builder().with_client_cert_verifier(door.clone()).with_cert_resolver(door.clone());
+    let mut config = rustls::ServerConfig::builder_with_provider(default_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_client_cert_verifier(door.clone())
+        .with_cert_resolver(door.clone());
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     let receiver = Recorder::start_tls(config).await;
     // A connection for each message, so that each shows what both sides have now.

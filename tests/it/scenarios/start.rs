@@ -101,7 +101,7 @@ async fn all_errors_at_once() {
     let classic = |variable: &str| {
         Process::program("/usr/bin/env")
             .args(["-i", "QUEUEBOX_API_SERVICE_HOST=10.0.0.1", "QUEUEBOX_API_PORT_80_TCP=tcp://10.0.0.1:80", variable])
-            .arg(testkit_binary())
+            .arg(queuebox_testkit::queuebox_binary())
             .args(["check", "--config"])
             .arg(&file)
             .run(PATIENCE)
@@ -114,14 +114,6 @@ async fn all_errors_at_once() {
     let (status, out, log) = classic("QUEUEBOX_OUTBOX_POLLINTERVALMS=5").await;
     assert!(status.success(), "{out}{log}");
     world.finish().await;
-}
-
-/// The program under test.
-fn testkit_binary() -> std::path::PathBuf {
-    std::env::var_os("QUEUEBOX_BIN").map_or_else(
-        || std::env::current_exe().unwrap().parent().unwrap().parent().unwrap().join("queuebox"),
-        Into::into,
-    )
 }
 
 async fn renames_exclude_migrations(kind: Kind) {

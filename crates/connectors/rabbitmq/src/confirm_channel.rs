@@ -102,8 +102,8 @@ impl ConfirmChannel {
     }
 
     /// Returns the message if the channel ended before the message was handed over.
-    pub(crate) async fn send(&self, message: Publish) -> Result<(), Publish> {
-        self.messages.send(message).await.map_err(|returned| returned.0)
+    pub(crate) async fn send(&self, message: Publish) -> Result<(), Box<Publish>> {
+        self.messages.send(message).await.map_err(|returned| Box::new(returned.0))
     }
 
     /// Accepts no more messages, and waits for the outstanding confirms.

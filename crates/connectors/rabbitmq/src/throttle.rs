@@ -68,8 +68,7 @@ impl Throttle {
     }
 
     pub(crate) fn count(&self, bytes: usize) {
-        let _ = self
-            .bytes_left
-            .fetch_update(SeqCst, SeqCst, |left| (left != UNLIMITED).then(|| left.saturating_sub(bytes)));
+        let _ =
+            self.bytes_left.try_update(SeqCst, SeqCst, |left| (left != UNLIMITED).then(|| left.saturating_sub(bytes)));
     }
 }

@@ -459,7 +459,7 @@ mod tests {
             "lastState": {"terminated": {"exitCode": 1, "reason": "Error", "message": said}},
         }]}});
         let pod = Watched::Pod.kept(pod.into()).to_pod();
-        let why = crate::plan::pods::Faults::of(&[&pod], None, jiff::Timestamp::UNIX_EPOCH).why();
+        let why = crate::plan::pods::Faults::of(&[&pod], None, k8s_openapi::jiff::Timestamp::UNIX_EPOCH).why();
         assert_eq!(why.as_deref(), Some("CrashLoopBackOff: PostgreSQL at db:5432/shop: no such database; create it"));
     }
 

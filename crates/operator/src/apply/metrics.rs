@@ -160,7 +160,7 @@ pub fn describe() -> Result<Vec<Described>, prometheus::Error> {
         reason: String::new(),
         message: String::new(),
         observed_generation: None,
-        last_transition_time: Time(jiff::Timestamp::UNIX_EPOCH),
+        last_transition_time: Time(k8s_openapi::jiff::Timestamp::UNIX_EPOCH),
     };
     let example = json!({"status": {"conditions": [condition]}});
     let text = Metrics::new("")?.encode()

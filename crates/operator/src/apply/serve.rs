@@ -7,7 +7,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::Kind;
 use serde_json::json;
 

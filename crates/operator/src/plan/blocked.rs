@@ -1,6 +1,6 @@
 //! New workers that cannot do what the old ones do. They don't become ready, so Kubernetes keeps the old ones.
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::{
     condition::FORCE_ROLLOUT_ANNOTATION,
     status::{CONFIRMED_AFTER, CauseKind, Part, Readiness, WorkerStatus},

@@ -1,8 +1,8 @@
 //! Conditions of a status, based on the current ones. The time of a transition changes only with its status, and a
 //! condition with the same meaning stays identical to the byte.
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::condition::ConditionType;
 use serde_json::Value;
 

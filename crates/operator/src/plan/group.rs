@@ -17,7 +17,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::{Kind, Manifests, Problem, Target, check, checked, load::Object, problem::Reason, yaml};
 use serde_json::{Value, json};
 

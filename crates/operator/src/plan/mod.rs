@@ -47,7 +47,7 @@ use std::{
     time::Duration,
 };
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use queuebox_api::{Kind, checked::Autoscaling, condition::RECONCILE_ANNOTATION, status::Readiness};
 use serde_json::{Value, json};

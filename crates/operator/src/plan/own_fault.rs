@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::status::CauseKind;
 
 use super::{cause, deployment::DeploymentView, pods, workers::RelayView};

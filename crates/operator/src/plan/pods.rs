@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::{
     api::core::v1::{ContainerState, ContainerStateWaiting, ContainerStatus, Pod, PodStatus},
     apimachinery::pkg::apis::meta::v1::Time,

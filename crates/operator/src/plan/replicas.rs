@@ -7,7 +7,7 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::spec::relay::AutoscalingSpec;
 
 use super::sample::{Work, age};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::status::DestinationState;
 
 use super::{cause::Cause, deployment::DeploymentView, names, reason, workers::RelayView};

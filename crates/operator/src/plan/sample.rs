@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::status::OutboxBacklog;
 pub use queuebox_api::status::WorkerStatus;
 

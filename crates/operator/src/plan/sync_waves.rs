@@ -4,7 +4,7 @@
 //! That is usually the Relay. Otherwise the condition `RolledOut` tells `deploy/argocd/health.lua`, which sees one object
 //! at a time.
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::{Kind, condition::ConditionType};
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::condition::ConditionType;
 
 use super::{conditions, group::named, object_view::ObjectView, reason, sample::age};

@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::{
     Kind,
     condition::{CANARY_LABEL, HOLD_UPGRADE_ANNOTATION, RESTARTED_AT_ANNOTATION},

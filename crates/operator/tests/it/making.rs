@@ -103,7 +103,8 @@ async fn everything_applied_a_second_time_changes_nothing() {
         operator_namespace: world.namespace.clone(),
         ..Settings::default()
     };
-    let plan = plan::plan(&observed(&world).await, &settings, &mut Memory::default(), jiff::Timestamp::now());
+    let plan =
+        plan::plan(&observed(&world).await, &settings, &mut Memory::default(), k8s_openapi::jiff::Timestamp::now());
     assert_eq!((plan.statuses, plan.garbage, plan.events), (vec![], vec![], vec![]));
     let mut kinds = BTreeSet::new();
     for desired in plan.desired {
@@ -297,7 +298,7 @@ async fn an_outdated_plan_is_not_written() {
     let settings = Settings { worker_image: "queuebox/queuebox:next".to_owned(), ..Settings::default() };
     let mut observed = observed(&world).await;
     observed.relays[0].body["spec"]["replicas"] = json!(2);
-    let plan = plan::plan(&observed, &settings, &mut Memory::default(), jiff::Timestamp::now());
+    let plan = plan::plan(&observed, &settings, &mut Memory::default(), k8s_openapi::jiff::Timestamp::now());
     let desired = plan.desired.iter().find(|it| it.kind == Owned::Deployment).unwrap();
     let client = kube::Client::try_from(client_config(&world.kubernetes.kubeconfig()).await).unwrap();
     let writer = Writer::new(client, "test");

@@ -83,7 +83,7 @@ fn members(item: &Item) -> Option<(&Ident, Vec<String>)> {
                 ImplItem::Const(member) if is_public(&member.vis) => Some(&member.ident),
                 _ => None,
             });
-            let implemented = item.trait_.as_ref().and_then(|(_, path, _)| Some(&path.segments.last()?.ident));
+            let implemented = item.trait_.as_ref().and_then(|(path, _)| Some(&path.segments.last()?.ident));
             (&owner.path.segments.last()?.ident, members.chain(implemented).collect())
         }
         _ => return None,

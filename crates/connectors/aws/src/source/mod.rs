@@ -60,7 +60,7 @@ struct Failures {
 enum Failure {
     Request(Error),
     /// With the pause for which the messages stay hidden.
-    Store(Fault, Duration),
+    Store(Box<Fault>, Duration),
 }
 
 impl SqsSource {
@@ -176,7 +176,7 @@ impl SqsSource {
         let pause = backoff.pause_without_jitter();
         // If this fails, they come again after their visibility timeout.
         let _ = self.queue.hide(&failed, pause).await;
-        Err(Failure::Store(fault, pause))
+        Err(Failure::Store(Box::new(fault), pause))
     }
 
     async fn keep_hidden(&self, messages: &[Message]) -> Infallible {

@@ -120,7 +120,7 @@ impl Rule<'_> {
         let class = if throttled { Class::Throttled } else { Class::Transient };
         let mut fault = Fault::new(class, code, detail).summarized(summary);
         if throttled {
-            fault.retry_after = retry_after(&head.headers, jiff::Timestamp::now().into());
+            fault.retry_after = jiff::Timestamp::now().try_into().ok().and_then(|now| retry_after(&head.headers, now));
         }
         Fault { is_too_large, signal, ..fault }
     }

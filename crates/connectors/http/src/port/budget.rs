@@ -28,7 +28,7 @@ impl ByteBudget {
 
     fn take(&self, bytes: usize) -> bool {
         let grown = |used: usize| used.checked_add(bytes).filter(|used| *used <= self.0.limit);
-        self.0.used.fetch_update(Relaxed, Relaxed, grown).is_ok()
+        self.0.used.try_update(Relaxed, Relaxed, grown).is_ok()
     }
 
     fn give_back(&self, bytes: usize) {

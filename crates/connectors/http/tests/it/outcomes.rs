@@ -67,7 +67,8 @@ async fn redirects_are_not_followed() {
 /// conformance 56, case D16: what the connector hands on; the ceiling and the back-off are the engine's.
 #[tokio::test]
 async fn retry_after() {
-    let ahead = httpdate::fmt_http_date((jiff::Timestamp::now() + jiff::SignedDuration::from_secs(100)).into());
+    let ahead =
+        httpdate::fmt_http_date((jiff::Timestamp::now() + jiff::SignedDuration::from_secs(100)).try_into().unwrap());
     for status in [429, 503] {
         let asked = async |headers: &[(&str, &str)]| {
             let receiver = Receiver::start(vec![answer(status, headers, "")]).await;

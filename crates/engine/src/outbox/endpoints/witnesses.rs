@@ -101,12 +101,12 @@ impl Witnesses {
     /// An unreadable record is an empty sample.
     pub fn parse(record: &str) -> Self {
         let bytes = BASE64.decode(record).unwrap_or_default();
-        let witness = |it: &[u8]| Witness {
+        let witness = |it: &[u8; WITNESS_BYTES]| Witness {
             id: [it[0], it[1], it[2]],
             owner: Owner { tenant: [it[3], it[4]], host: [it[5], it[6]] },
             hour: u16::from_be_bytes([it[7], it[8]]),
         };
-        Self(bytes.chunks_exact(WITNESS_BYTES).map(witness).collect())
+        Self(bytes.as_chunks().0.iter().map(witness).collect())
     }
 
     pub fn record(&self) -> String {

@@ -15,7 +15,7 @@
 mod blame;
 mod record;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::status::Readiness;
 
 pub use self::record::{Fallback, Stall, StallKind, Template};

@@ -13,8 +13,8 @@ mod version;
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::{Problem, condition::ConditionType as Type, problem::Reason, spec::status::RelayStatus};
 
 pub use self::{

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_api::spec::status::{BacklogStatus, RelayStatus};
 use queuebox_api::value::short_age;
 

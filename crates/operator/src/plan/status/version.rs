@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 
 use crate::plan::workers::RelayView;
 

@@ -335,7 +335,7 @@ impl PostgresStore {
     async fn run_outside(&self, names: &Names, index: &str, sql: &str) -> Result<(), Error> {
         let Some(Replacement { builds, locking }) = self.for_partitions(names, sql).await? else {
             let name = names.render(&format!("{{schema}}\"{index}\""), &[]);
-            return self.run_concurrently(Some(name.trim()).filter(|_| !index.is_empty()), sql).await;
+            return self.run_concurrently((!index.is_empty()).then_some(name.trim()), sql).await;
         };
         for (index, build) in &builds {
             self.run_concurrently(Some(index), build).await?;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use queuebox_core::message::State;
 use queuebox_engine::{config::Rate, worker::Worker};
 use queuebox_operator::plan::{
