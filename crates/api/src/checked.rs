@@ -13,6 +13,7 @@ pub use queuebox_core::settings::{OnError, OnSent, OutboxSettings, Pooler, TlsMo
 use queuebox_core::{
     pattern::Pattern,
     routing::{CheckedRoute, Router, Rule},
+    settings::Holding,
     template::Template,
 };
 
@@ -75,6 +76,11 @@ pub struct Relay {
 }
 
 impl Relay {
+    /// Which dead letters hold their keys, for each Destination.
+    pub fn holdings(&self) -> impl Iterator<Item = &Holding> {
+        self.destinations.iter().map(|destination| &destination.settings.holding)
+    }
+
     /// Failed attempts until a row with this `destination` is a dead letter, unless the row has its own limit.
     pub fn max_attempts(&self, destination: Option<&str>) -> i32 {
         let name = destination.map(|name| self.routes.current_name(name));
@@ -287,8 +293,8 @@ pub struct Route {
     pub destinations: Vec<String>,
     /// Their `formerNames`, each with the current name.
     pub former_names: BTreeMap<String, String>,
-    /// Those of its Destinations that have `onDeadLetter: HoldKey`.
-    pub holding_keys: Vec<String>,
+    /// Which dead letters hold their keys, for each of its Destinations.
+    pub holdings: BTreeMap<String, Holding>,
     /// Those of its Destinations that have `endpointsFrom`.
     pub with_endpoints: Vec<String>,
     /// Reshapes the payload first.
@@ -307,24 +313,16 @@ impl CheckedRoute for Route {
         &self.with_endpoints
     }
 
-    fn holding_keys(&self) -> &[String] {
-        &self.holding_keys
+    fn holdings(&self) -> &BTreeMap<String, Holding> {
+        &self.holdings
     }
 }
 
 /// The hash of a configuration is taken from this text, so it mentions conditions and former names only if there are any.
 impl std::fmt::Debug for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self {
-            topics,
-            when,
-            destinations,
-            former_names,
-            transform,
-            routing_key,
-            holding_keys: _,
-            with_endpoints: _,
-        } = self;
+        let Self { topics, when, destinations, former_names, transform, routing_key, holdings: _, with_endpoints: _ } =
+            self;
         let mut route = f.debug_struct("Route");
         route.field("topics", topics);
         if let Some(when) = when {

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use crate::{
     pattern::Pattern,
     ports::endpoints::{Recipient, endpoint_of},
+    settings::Holding,
 };
 
 /// The parts of a route that decide where a row goes.
@@ -62,8 +63,8 @@ pub trait Router {
     /// Whether this destination has `endpointsFrom`.
     fn has_endpoints_at(&self, destination: &str) -> bool;
 
-    /// Whether this destination has `onDeadLetter: HoldKey`.
-    fn holds_keys_at(&self, destination: &str) -> bool;
+    /// Whether a dead letter with this topic [holds its key](Holding) at this destination.
+    fn holds_key_at(&self, destination: &str, topic: &str) -> bool;
 
     /// The name of the destination that is, or was, called `name`. The id of an endpoint after the name is left out.
     fn current_name<'a>(&'a self, name: &'a str) -> &'a str {
@@ -149,10 +150,10 @@ pub trait Router {
         }
     }
 
-    /// The destinations at which a dead letter holds its key: those with `HoldKey` to which a replay could send it.
+    /// The destinations at which a dead letter holds its key, of those to which a replay could send it.
     fn holding<'a>(&'a self, topic: &str, to: Option<&'a str>, is_copy: bool) -> Vec<&'a str> {
         let mut names = self.reachable(topic, to, is_copy);
-        names.retain(|name| self.holds_keys_at(name));
+        names.retain(|name| self.holds_key_at(name, topic));
         names
     }
 }
@@ -165,8 +166,8 @@ pub trait CheckedRoute {
     /// Those of its destinations that have `endpointsFrom`.
     fn with_endpoints(&self) -> &[String];
 
-    /// Those of its destinations that have `onDeadLetter: HoldKey`.
-    fn holding_keys(&self) -> &[String];
+    /// Which dead letters hold their keys, for each of its destinations.
+    fn holdings(&self) -> &BTreeMap<String, Holding>;
 }
 
 impl<R: CheckedRoute> Router for [R] {
@@ -178,7 +179,7 @@ impl<R: CheckedRoute> Router for [R] {
         self.iter().flat_map(R::with_endpoints).any(|name| name == destination)
     }
 
-    fn holds_keys_at(&self, destination: &str) -> bool {
-        self.iter().flat_map(R::holding_keys).any(|name| name == destination)
+    fn holds_key_at(&self, destination: &str, topic: &str) -> bool {
+        self.iter().find_map(|route| route.holdings().get(destination)).is_some_and(|it| it.holds(topic))
     }
 }

@@ -10,6 +10,7 @@
 pub mod auth;
 pub mod aws;
 mod delivery;
+mod holding;
 pub mod http;
 mod intake;
 pub mod kafka;
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     delivery::{BreakerSettings, DeliverySettings, Rate},
+    holding::{ChangeTopics, Holding},
     intake::{IntakeSettings, SourceKind},
     outbox::OutboxSettings,
 };
@@ -262,11 +264,10 @@ pub enum RetryAfterScope {
 }
 
 /// What becomes of the later messages of a key when one is a dead letter.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(description = "")]
 pub enum OnDeadLetter {
     /// They are delivered.
-    #[default]
     ReleaseKey,
     /// They wait until the dead letter is replayed or discarded.
     HoldKey,

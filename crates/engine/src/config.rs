@@ -8,7 +8,7 @@ use queuebox_core::{
     pattern::Pattern,
     ports::{Destination, endpoints::Recipient},
     routing::{Router, Rule},
-    settings::{BatchSettings, EndpointsFrom, OnDeadLetter},
+    settings::{BatchSettings, EndpointsFrom, Holding},
     template::Template,
 };
 
@@ -58,9 +58,13 @@ impl RelayConfig {
         self.destinations.values().filter_map(|destination| destination.settings.max_age).min()
     }
 
-    /// Whether the dead letters of some destination hold their keys.
+    /// Whether the dead letters of some destination hold their keys now.
     pub fn holds_keys(&self) -> bool {
-        self.destinations.values().any(|destination| destination.settings.on_dead_letter == OnDeadLetter::HoldKey)
+        self.holdings().any(Holding::holds_any)
+    }
+
+    pub(crate) fn holdings(&self) -> impl Iterator<Item = &Holding> {
+        self.destinations.values().map(|destination| &destination.settings.holding)
     }
 }
 
@@ -73,8 +77,8 @@ impl Router for RelayConfig {
         self.destinations.get(destination).is_some_and(|it| it.endpoints.is_some())
     }
 
-    fn holds_keys_at(&self, destination: &str) -> bool {
-        self.destinations.get(destination).is_some_and(|it| it.settings.on_dead_letter == OnDeadLetter::HoldKey)
+    fn holds_key_at(&self, destination: &str, topic: &str) -> bool {
+        self.destinations.get(destination).is_some_and(|it| it.settings.holding.holds(topic))
     }
 }
 

@@ -30,3 +30,5 @@ pub mod spans;
 pub mod tail;
 pub mod transform;
 pub mod worker;
+
+pub use outbox::holds::follow_triggers;

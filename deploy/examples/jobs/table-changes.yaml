@@ -16,6 +16,5 @@ apiVersion: queuebox.io/v1alpha1
 kind: Destination                   # where messages go
 metadata: {name: receiver}
 spec:
-  onDeadLetter: HoldKey             # so that a replay never overwrites a newer state of a row
   http:
     url: "http://127.0.0.1:8099/events"

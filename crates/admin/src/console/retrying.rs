@@ -56,7 +56,7 @@ pub(super) async fn confirm(
         ul.consequences {
             li { "It becomes a dead letter, which you can send again or discard." }
             @if table == Scope::Inbox { li { "Later messages of its aggregate go on without it." } }
-            @else { li { "Later messages of its key go on without it, unless its destination has " code { "HoldKey" } "." } }
+            @else { li { "Later messages of its key go on without it, unless it is a table's change, or its destination has " code { "HoldKey" } "." } }
         }
         form.confirm method="post" {
             input type="hidden" name="token" value=(visitor.form_token);

@@ -72,7 +72,7 @@ impl Explainer<'_> {
 
     /// Reads the dead letters that could hold a key.
     async fn dead_letters(&self, key: &str) -> Result<Vec<WaitingRow>, Fault> {
-        if self.relay.routes.iter().all(|route| route.holding_keys.is_empty()) {
+        if !self.relay.holdings().any(|it| it.holds_any()) {
             return Ok(Vec::new());
         }
         let first = self.history.first_dead_letters(&[key]).await?;

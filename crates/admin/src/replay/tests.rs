@@ -20,7 +20,7 @@ fn routes(of: &[(&str, &[&str])]) -> Vec<Route> {
         topics: vec![Pattern::parse(pattern).unwrap()],
         when: None,
         former_names: Default::default(),
-        holding_keys: Vec::new(),
+        holdings: Default::default(),
         with_endpoints: Vec::new(),
         destinations: destinations.iter().map(|name| (*name).to_owned()).collect(),
         transform: None,

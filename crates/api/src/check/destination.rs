@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use queuebox_core::{
     retry::RetrySchedule,
-    settings::{BatchSettings, BreakerSettings, DeliverySettings, Rate, RetryAfterScope},
+    settings::{BatchSettings, BreakerSettings, DeliverySettings, Holding, Rate, RetryAfterScope},
     template::{Template, Vocabulary},
 };
 
@@ -199,7 +199,11 @@ impl Draft {
                     retry_after_max: spec.retry_after_max.map_or(of_relay.retry_after_max, |it| it.0),
                 },
                 retry_after_scope: spec.retry_after_scope.unwrap_or(scope),
-                on_dead_letter: spec.on_dead_letter.unwrap_or_default(),
+                holding: if endpoints::is_unordered(spec) {
+                    Holding::Nothing
+                } else {
+                    Holding::of(spec.on_dead_letter)
+                },
                 max_age: spec.max_age.map(|it| it.0),
                 breaker: (breaker.mode.unwrap_or_default() == BreakerMode::Auto).then(|| breaker_settings(breaker)),
             },

@@ -137,6 +137,11 @@ pub(super) fn is_set(spec: &DestinationSpec) -> bool {
     spec.connector.http.as_ref().is_some_and(|http| http.endpoints_from.is_some())
 }
 
+/// Whether the endpoints get their messages in any order.
+pub(super) fn is_unordered(spec: &DestinationSpec) -> bool {
+    spec.connector.http.as_ref().and_then(|http| http.endpoints_from.as_ref()?.ordered) == Some(false)
+}
+
 /// Refuses the settings outside of `http` that do not combine with endpoints.
 pub(super) fn check_destination(checker: &Checker<'_>, spec: &DestinationSpec) {
     let Some(http) = &spec.connector.http else { return };

@@ -2,8 +2,6 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use queuebox_core::settings::OnDeadLetter;
-
 use super::{Checker, Report, Target, destination, relay, source};
 use crate::{checked, problem::Reason};
 
@@ -66,9 +64,7 @@ impl All<'_> {
                 route.former_names.clone_from(&former_names);
                 route.former_names.retain(|_, current| route.destinations.contains(current));
                 for destination in destinations.iter().filter(|it| route.destinations.contains(&it.name)) {
-                    if destination.settings.on_dead_letter == OnDeadLetter::HoldKey {
-                        route.holding_keys.push(destination.name.clone());
-                    }
+                    route.holdings.insert(destination.name.clone(), destination.settings.holding.clone());
                     if destination.endpoints().is_some() {
                         route.with_endpoints.push(destination.name.clone());
                     }

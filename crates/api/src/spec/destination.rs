@@ -86,7 +86,7 @@ pub struct DestinationSpec {
     /// With fairness, the group of the message waits unless this is set to Message.
     pub retry_after_scope: Option<RetryAfterScope>,
     /// What later messages of a dead letter's key do. ReleaseKey: they are delivered. HoldKey: they wait until it is
-    /// replayed or discarded. Default ReleaseKey.
+    /// replayed or discarded. Default: HoldKey for the changes of a table that triggers publish, otherwise ReleaseKey.
     pub on_dead_letter: Option<OnDeadLetter>,
     /// A message that has been due for longer becomes a dead letter instead of being sent. Default: no limit.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]

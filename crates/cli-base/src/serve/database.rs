@@ -22,6 +22,7 @@ use queuebox_core::{
     settings::BodyMode,
     tables::ENDPOINT,
 };
+use queuebox_engine::follow_triggers;
 use tokio::time::Instant;
 
 use super::{
@@ -203,6 +204,7 @@ pub(super) async fn try_open(
         }
         // A worker without its rights starts, and names them.
         last_relay::record(store.as_ref(), relay).await.ok();
+        follow_triggers(store.as_ref(), relay.holdings()).await;
         // A counter that is behind is raised before the worker is ready. The worker asks again, and reports the rest.
         store.hazards().await.ok();
         Ok((report, shared_inbox, migration))

@@ -1,5 +1,7 @@
 //! Tables, migrations, and the check at start (contract 2.3 to 2.6).
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 
 use super::{
@@ -209,6 +211,11 @@ pub trait Schema: Send + Sync + 'static {
     /// The tables whose triggers publish into this outbox, each compared with the catalog. It works without the outbox.
     async fn published_tables(&self, _search: Search) -> Result<Vec<PublishedTable>, Fault> {
         Ok(Vec::new())
+    }
+
+    /// The topics of the changes that triggers publish, by their records. Without records, this is one cheap statement.
+    async fn change_topics(&self) -> Result<BTreeSet<String>, Fault> {
+        Ok(BTreeSet::new())
     }
 
     /// A warning if the server is another product that speaks this protocol. It works where other statements fail.

@@ -23,6 +23,21 @@ pub struct Trigger {
     pub remove: bool,
 }
 
+/// The topics under which the changes of a table are published.
+pub fn topics_of_changes(table: &str) -> [String; 3] {
+    ["created", "updated", "deleted"].map(|event| format!("{table}.{event}"))
+}
+
+/// Where the rows of an application's outbox have the parts of a message. An empty name stands for no column.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EventColumns {
+    /// By the names of `columnMapping.outbox`.
+    pub fields: BTreeMap<String, String>,
+    /// By the names of the headers.
+    pub headers: BTreeMap<String, String>,
+}
+
 /// Which triggers to look for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Search {

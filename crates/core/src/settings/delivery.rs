@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{OnDeadLetter, RetryAfterScope};
+use super::{Holding, RetryAfterScope};
 use crate::{retry::RetrySchedule, template::Template};
 
 /// The rules for the traffic of one Destination (contract 13.3).
@@ -21,7 +21,7 @@ pub struct DeliverySettings {
     /// When a failed message is tried again.
     pub schedule: RetrySchedule,
     pub retry_after_scope: RetryAfterScope,
-    pub on_dead_letter: OnDeadLetter,
+    pub holding: Holding,
     /// Messages expire when they have been due for this long.
     pub max_age: Option<Duration>,
     /// The circuit breaker, unless the manifest turns it off.
@@ -41,7 +41,7 @@ impl DeliverySettings {
             rate: None,
             schedule: RetrySchedule::default(),
             retry_after_scope: RetryAfterScope::default(),
-            on_dead_letter: OnDeadLetter::default(),
+            holding: Holding::Nothing,
             max_age: None,
             breaker: None,
             header_templates: Vec::new(),

@@ -9,20 +9,28 @@ use queuebox_core::ports::{
 };
 use tokio::{sync::watch, time::sleep};
 
+use crate::{config::RelayConfig, outbox::holds::follow_triggers};
+
 const ASK_EVERY: Duration = Duration::from_secs(10);
 /// Triggers are checked in every third round.
 const ROUNDS_PER_TRIGGER_CHECK: usize = 3;
 
 /// Runs until it is dropped. While the store cannot answer, its last answer stays.
-pub(super) async fn watch_hazards(store: Arc<dyn Store>, known: watch::Sender<Vec<Hazard>>) {
+pub(super) async fn watch_hazards(relay: Arc<RelayConfig>, store: Arc<dyn Store>, known: watch::Sender<Vec<Hazard>>) {
     let (mut of_tables, mut of_triggers) = (Vec::new(), Vec::new());
+    let mut first_unseen = None;
     for round in (0..ROUNDS_PER_TRIGGER_CHECK).cycle() {
         match store.hazards().await {
-            Ok(hazards) => of_tables = hazards.into_iter().chain(full_server(&*store).await).collect(),
+            Ok(mut hazards) => {
+                hazards.extend(full_server(&*store).await);
+                hazards.extend(vanishing_rows(&*store, &mut first_unseen).await);
+                of_tables = hazards;
+            }
             Err(fault) => tracing::debug!("cannot check the tables: {fault}"),
         }
         report(&known, &of_tables, &of_triggers);
         if round == 0 {
+            follow_triggers(&*store, relay.holdings()).await;
             match store.published_tables(Search::Recorded).await {
                 Ok(tables) => of_triggers = tables.into_iter().filter_map(PublishedTable::hazard).collect(),
                 Err(fault) => tracing::debug!("cannot check the triggers: {fault}"),

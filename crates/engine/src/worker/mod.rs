@@ -34,6 +34,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use queuebox_core::{
     message::Consumption,
     ports::{Intake, MessageHistory, Scope, Source, Store},
+    settings::Holding,
 };
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -304,9 +305,10 @@ impl Worker {
             count_now: count_now.clone(),
             stop: stop_tasks.clone(),
         };
+        let watching_hazards = hazards::watch_hazards(config.relay.clone(), store.clone(), findings.hazards.clone());
         tasks.extend([
             spawn_until("maintenance", &stop_tasks, maintenance.run()),
-            spawn_watcher("hazards", &stop_tasks, hazards::watch_hazards(store.clone(), findings.hazards.clone())),
+            spawn_watcher("hazards", &stop_tasks, watching_hazards),
             spawn_watcher("survey of the outbox", &stop_tasks, survey.run(look_now.clone())),
         ]);
         tasks.extend(forward_watchdog.map(|watchdog| spawn_watcher("forward watchdog", &stop_tasks, watchdog.run())));
@@ -317,12 +319,13 @@ impl Worker {
             tasks.push(spawn_until("failing endpoints", &stop_tasks, task));
         }
         let mut retention = Vec::new();
+        let may_hold_keys = config.relay.holdings().any(|it| *it != Holding::Nothing);
         for (table, keep) in config.retention {
             let (failure, seen) = watch::channel(None);
             retention.push(seen);
             let history: Arc<dyn MessageHistory> = store.clone();
             let (ids, observer, records) = (ids.clone(), observer.clone(), store.clone());
-            let holding = (table == Scope::Outbox && config.relay.holds_keys()).then(|| config.relay.clone());
+            let holding = (table == Scope::Outbox && may_hold_keys).then(|| config.relay.clone());
             let clock = crate::retention::clock_of(store.clone());
             // The alert needs the series also if no cleanup ever succeeds.
             metrics.cleanup_last.with_label_values(&[table.as_str()]);

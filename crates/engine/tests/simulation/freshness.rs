@@ -10,7 +10,7 @@ use queuebox_core::{
     Fault, Uuid,
     message::State,
     ports::{Delivery, Destination},
-    settings::OnDeadLetter,
+    settings::Holding,
 };
 use queuebox_engine::{
     config::{DestinationConfig, OutboxSettings},
@@ -109,7 +109,7 @@ async fn expired_message_holds_its_key() {
     sleep(60 * SECOND).await;
     insert(&database, 1, 1);
     let (worker, _) = start(line(&database, Weather::CALM), |east| {
-        (east.settings.on_dead_letter, east.settings.max_age) = (OnDeadLetter::HoldKey, Some(30 * SECOND));
+        (east.settings.holding, east.settings.max_age) = (Holding::Everything, Some(30 * SECOND));
     });
     sleep(20 * SECOND).await;
     assert_eq!([count(&database, State::Dead), count(&database, State::Pending)], [1, 1]);

@@ -90,7 +90,7 @@ pub fn config(destination: Option<Arc<dyn Destination>>, change: impl FnOnce(&mu
                 rate: None,
                 schedule,
                 retry_after_scope: Default::default(),
-                on_dead_letter: Default::default(),
+                holding: queuebox_core::settings::Holding::Nothing,
                 max_age: None,
                 header_templates: Vec::new(),
                 breaker: None,

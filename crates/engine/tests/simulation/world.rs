@@ -19,9 +19,7 @@ use std::{
     time::Duration,
 };
 
-use queuebox_core::{
-    Uuid, message::State, pattern::Pattern, ports::Store, retry::RetrySchedule, settings::OnDeadLetter,
-};
+use queuebox_core::{Uuid, message::State, pattern::Pattern, ports::Store, retry::RetrySchedule, settings::Holding};
 use queuebox_engine::{
     config::{Bounds, BreakerSettings, DeliverySettings, DestinationConfig, OutboxSettings, RelayConfig, Route},
     inbox::intake::AdmissionLimits,
@@ -161,11 +159,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
                 },
                 breaker,
                 retry_after_scope: Default::default(),
-                on_dead_letter: if world.plan.weather.dead_letters > 0.0 {
-                    OnDeadLetter::HoldKey
-                } else {
-                    OnDeadLetter::ReleaseKey
-                },
+                holding: if world.plan.weather.dead_letters > 0.0 { Holding::Everything } else { Holding::Nothing },
                 max_age: (world.plan.weather.expiry && name == "south").then_some(MAX_AGE),
                 header_templates: Vec::new(),
             },

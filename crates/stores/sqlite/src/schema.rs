@@ -282,6 +282,10 @@ impl Schema for SqliteStore {
             .await
     }
 
+    async fn change_topics(&self) -> Result<std::collections::BTreeSet<String>, Fault> {
+        queuebox_sql::trigger::change_topics(self, &queuebox_sql::trigger::sqlite::DIALECT, self.names()).await
+    }
+
     async fn trigger(&self, trigger: &Trigger) -> Result<String, Fault> {
         if !trigger.remove {
             self.check().await?;

@@ -54,7 +54,7 @@ pub(super) fn routes(checker: &Checker<'_>, specs: &[RouteSpec]) -> Vec<Route> {
             when: spec.when.clone(),
             destinations,
             former_names: Default::default(),
-            holding_keys: Vec::new(),
+            holdings: Default::default(),
             with_endpoints: Vec::new(),
             transform,
             routing_key,

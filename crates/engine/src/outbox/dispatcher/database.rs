@@ -126,8 +126,8 @@ impl Dispatcher {
 
     fn execute(&self, fence: Fence, mut statement: Statement) -> Call {
         let (store, poll_time) = (self.parts.store.clone(), self.parts.metrics.poll.clone());
-        let holds_keys = self.parts.config.holds_keys();
-        let max_age = self.parts.config.shortest_max_age();
+        let config = self.parts.config.clone();
+        let max_age = config.shortest_max_age();
         let call = async move {
             if let Err(fault) = statement.questions.answer(&*store, &fence).await {
                 return Response::Statement(Box::new(statement), Err(fault));
@@ -141,8 +141,12 @@ impl Dispatcher {
                 Request::Route(rows) => store.route(&fence, rows).await.map(lost),
                 Request::Poll(settles, read) => {
                     let _timer = poll_time.start_timer();
+                    // The trigger that has published this message may be seconds old.
+                    if holds::has_dead_letter(settles) {
+                        holds::follow_triggers(&*store, config.holdings()).await;
+                    }
                     let polled = match read {
-                        Some(read) if holds_keys => holds::poll(&*store, &fence, settles, read).await,
+                        Some(read) if config.holds_keys() => holds::poll(&*store, &fence, settles, read).await,
                         Some(read) => divided_read::poll(&*store, &fence, settles, read).await,
                         None => store.poll(&fence, settles, None).await,
                     };

@@ -202,7 +202,9 @@ impl Directories {
 
     async fn recipients(&self, names: &[String], row: &OutboxRow) -> Decision {
         // Each copy would be refused for the same reason. But only a dead copy can hold the key of its endpoint.
-        if let Some(why) = self.refusal_of(row).filter(|_| !names.iter().any(|name| self.relay.holds_keys_at(name))) {
+        if let Some(why) =
+            self.refusal_of(row).filter(|_| !names.iter().any(|name| self.relay.holds_key_at(name, &row.topic)))
+        {
             return Decision::Dead(DeadCode::Refused.because(&why));
         }
         if let Err(decision) = self.refuse_misaddressed(names, row).await {

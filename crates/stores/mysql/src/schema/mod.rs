@@ -195,6 +195,10 @@ impl Schema for MysqlStore {
         queuebox_sql::trigger::published_tables(self, &queuebox_sql::trigger::mysql::DIALECT, &self.names, search).await
     }
 
+    async fn change_topics(&self) -> Result<std::collections::BTreeSet<String>, Fault> {
+        queuebox_sql::trigger::change_topics(self, &queuebox_sql::trigger::mysql::DIALECT, &self.names).await
+    }
+
     async fn trigger(&self, trigger: &Trigger) -> Result<String, Fault> {
         if !trigger.remove {
             self.check().await?;

@@ -212,6 +212,10 @@ impl Schema for PostgresStore {
             .await
     }
 
+    async fn change_topics(&self) -> Result<std::collections::BTreeSet<String>, Fault> {
+        queuebox_sql::trigger::change_topics(self, &queuebox_sql::trigger::postgres::DIALECT, &self.names).await
+    }
+
     async fn trigger(&self, trigger: &Trigger) -> Result<String, Fault> {
         let mut script = String::new();
         if !trigger.remove {

@@ -24,6 +24,7 @@ pub mod sqlite;
 
 pub use check::published_tables;
 use queuebox_core::{Fault, ports::schema::SCRIPT_WARNING};
+pub use record::change_topics;
 
 /// The first load commits after this many rows.
 const BATCH: usize = 200;

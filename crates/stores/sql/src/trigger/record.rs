@@ -5,10 +5,15 @@
 //!
 //! Records are stored data, and users keep scripts in their migrations: add optional fields, but never change one.
 
-use queuebox_core::Fault;
+use std::collections::BTreeSet;
+
+use queuebox_core::{
+    Fault,
+    ports::triggers::{EventColumns, topics_of_changes},
+};
 use serde::{Deserialize, Serialize};
 
-use super::{Database, Dialect, literal};
+use super::{Database, Dialect, catalog::Column, literal};
 use crate::{
     Names,
     portable::{self, Portable},
@@ -87,4 +92,12 @@ pub(super) async fn read(store: &impl Portable, dialect: &Dialect, names: &Names
         return Ok(Vec::new());
     }
     portable::texts(store, ROWS, &[]).await
+}
+
+/// Implements [`Schema::change_topics`](queuebox_core::ports::schema::Schema::change_topics). It includes those of other
+/// outboxes next to this one, because telling them apart would take three more statements.
+pub async fn change_topics(store: &impl Portable, dialect: &Dialect, names: &Names) -> Result<BTreeSet<String>, Fault> {
+    let rows = read(store, dialect, names).await?;
+    let records = rows.iter().filter_map(|[_, _, json]| serde_json::from_str::<Record>(json).ok());
+    Ok(records.filter(|it| it.events.is_none()).flat_map(|it| topics_of_changes(&it.topic_prefix)).collect())
 }

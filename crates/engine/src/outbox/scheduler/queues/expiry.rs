@@ -1,9 +1,6 @@
 //! Makes dead letters of [expired](crate::outbox::expiry) messages, but never of one that is being sent.
 
-use queuebox_core::{
-    ports::outbox::{FoundRow, Outcome},
-    settings::OnDeadLetter,
-};
+use queuebox_core::ports::outbox::{FoundRow, Outcome};
 use tokio::time::Instant;
 
 use super::{Effect, Queues};
@@ -18,11 +15,11 @@ impl Queues {
     pub(super) fn expire_next(&mut self, to: usize, queue: &QueueId) {
         let Some(id) = self.start_without_request(queue, ended(crate::outbox::expiry::error())) else { return };
         self.effects.push_back(Effect::Settle(id));
-        match self.outlets[to].config.settings.on_dead_letter {
-            // The dead letter will be withheld, so later messages must not overtake it.
-            _ if self.is_on_trial => self.read_again(queue),
-            OnDeadLetter::HoldKey => self.read_again(queue),
-            OnDeadLetter::ReleaseKey => self.unblock(queue, id),
+        // On trial the dead letter will be withheld, so later messages must not overtake it either.
+        if self.is_on_trial || self.outlets[to].config.settings.holding.holds_any() {
+            self.read_again(queue);
+        } else {
+            self.unblock(queue, id);
         }
     }
 

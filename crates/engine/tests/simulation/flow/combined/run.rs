@@ -11,7 +11,7 @@ use queuebox_core::{
     message::State,
     ports::{Delivery, Destination, endpoints::Endpoint},
     retry::RetrySchedule,
-    settings::{BatchSettings, OnDeadLetter, RetryAfterScope},
+    settings::{BatchSettings, Holding, RetryAfterScope},
 };
 use queuebox_engine::config::{BatchConfig, BreakerSettings, OutboxSettings, Rate, RelayConfig};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -130,7 +130,7 @@ fn configure(relay: &mut RelayConfig, world: &World, max_messages: Option<usize>
     east.batch = max_messages
         .map(|max_messages| BatchConfig { settings: BatchSettings { max_messages, ..Default::default() }, url: None });
     if world.holds_keys {
-        east.settings.on_dead_letter = OnDeadLetter::HoldKey;
+        east.settings.holding = Holding::Everything;
     }
     if world.has_group_by {
         by_tenant(east);

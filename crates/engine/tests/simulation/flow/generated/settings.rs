@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use queuebox_core::settings::{BatchSettings, OnDeadLetter};
+use queuebox_core::settings::{BatchSettings, Holding};
 use queuebox_engine::config::{BatchConfig, RelayConfig};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
@@ -57,7 +57,7 @@ impl Settings {
             url: None,
         });
         if self.holds_keys {
-            east.settings.on_dead_letter = OnDeadLetter::HoldKey;
+            east.settings.holding = Holding::Everything;
         }
     }
 }

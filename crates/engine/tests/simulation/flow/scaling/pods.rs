@@ -11,7 +11,7 @@ use queuebox_core::{
     message::State,
     ports::{Delivery, Destination, endpoints::Endpoint},
     retry::RetrySchedule,
-    settings::{BatchSettings, OnDeadLetter},
+    settings::{BatchSettings, Holding},
 };
 use queuebox_engine::{
     config::{BatchConfig, BreakerSettings, OutboxSettings, Rate, RelayConfig},
@@ -82,7 +82,7 @@ impl Settings {
             .then(|| BatchConfig { settings: BatchSettings { max_messages: 2, ..Default::default() }, url: None });
         east.endpoints = self.has_endpoints.then(|| Arc::new(endpoints::settings(15)));
         if self.holds_keys {
-            east.settings.on_dead_letter = OnDeadLetter::HoldKey;
+            east.settings.holding = Holding::Everything;
         }
         if self.has_group_by {
             by_tenant(east);

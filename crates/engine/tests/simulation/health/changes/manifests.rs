@@ -11,7 +11,7 @@ use queuebox_core::{
     pattern::Pattern,
     ports::{Delivery, Destination, endpoints::Endpoint},
     retry::RetrySchedule,
-    settings::{EndpointsFrom, OnDeadLetter},
+    settings::{EndpointsFrom, Holding},
     template::{Template, Vocabulary},
 };
 use queuebox_engine::{
@@ -73,7 +73,7 @@ impl Change {
         (east.settings.max_in_flight, east.settings.breaker) = (64, Some(BreakerSettings::default()));
         east.settings.max_age =
             if self == Self::TinyMaxAge { Some(SECOND / 100_000) } else { features.max_age.then_some(3_600 * SECOND) };
-        east.settings.on_dead_letter = if features.hold_key { OnDeadLetter::HoldKey } else { OnDeadLetter::ReleaseKey };
+        east.settings.holding = if features.hold_key { Holding::Everything } else { Holding::Nothing };
         if features.endpoints {
             east.endpoints = Some(Arc::new(EndpointsFrom {
                 tenant: template(match self {
