@@ -31,7 +31,7 @@ use crate::{
     advice,
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
-    serve::{forwards, lacking_column, token_login_fix},
+    serve::{lacking_column, own_inserts, token_login_fix},
 };
 
 /// Time limit for checking one server.
@@ -103,7 +103,10 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
                 .extend(lacking_column(&loaded.relay, store.as_ref()).map(|it| finding("columns", level, &it, None)));
             findings.extend(endpoints::examine(&loaded.relay, store.as_ref()).await);
             findings.extend(short_lived_owner(loaded, store.as_ref()).await);
-            if forwards(&loaded.relay) {
+            findings.extend(vanishing_rows(store.as_ref()).await);
+            let inserts = own_inserts(&loaded.relay);
+            findings.extend(store.refusal_of(inserts).map(|it| finding("columns", Level::Error, &it, None)));
+            if inserts.forwards {
                 findings
                     .extend(store.forwarding_problems().iter().map(|it| finding("columns", Level::Warning, it, None)));
             }

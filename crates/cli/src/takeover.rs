@@ -9,7 +9,7 @@ use queuebox_core::{
 
 use crate::{
     manifests::{self, Given},
-    serve::forwards,
+    serve::own_inserts,
 };
 
 /// `queuebox takeover`.
@@ -68,7 +68,8 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
         key: options.key.clone(),
         key_header: options.key_header.clone(),
         allows_any_order: options.any_order,
-        forwards: forwards(&loaded.relay),
+        demands_staying_rows: !options.rows_stay,
+        inserts: own_inserts(&loaded.relay),
     };
     let script = store.takeover(&takeover).await;
     // Any other failure means that QueueBox's tables are not there yet, or that the script has yet to grant them.

@@ -365,3 +365,33 @@ async fn each_command_names_a_takeover_that_is_half_done_on_mysql() {
         assert!(!is_ok && said.contains("is half done") && !said.contains("\"queuebox migrate"), "{said}");
     }
 }
+
+on_every_database!(a_column_that_own_inserts_cannot_fill_stops_the_start);
+
+async fn a_column_that_own_inserts_cannot_fill_stops_the_start(kind: Kind) {
+    let database =
+        json!({ "migrate": "Manual", "outboxTableName": "events", "columnMapping": { "outbox": { "key": "owner" } } });
+    let world = World::on(kind).await.relay(json!({ "database": database }));
+    let table =
+        "CREATE TABLE events (topic VARCHAR(255), payload TEXT, owner VARCHAR(255) NOT NULL, tenant INT NOT NULL)";
+    world.db.execute(table).await;
+    let takeover = ["takeover", "--sent", "all", "--rows-stay"];
+    let script = world.printed(&takeover).await;
+    let copy = json!({ "http": { "url": world.receiver.url_for("/copy") } });
+    let world = world.destination("copy", copy).routes(&[("**", &["receiver", "copy"])]);
+    assert!(world.command(&takeover).await.2.contains("NOT NULL columns tenant;"));
+    world.db.execute(&script).await;
+
+    let is_refused = async |world: &World, columns: &str| {
+        for command in ["doctor", "run"] {
+            let (is_ok, out, log) = world.command(&[command]).await;
+            assert!(!is_ok && format!("{out}{log}").contains(&format!("NOT NULL columns {columns};")), "{out}{log}");
+        }
+    };
+    is_refused(&world, "tenant").await;
+    let world = world.routes(&[("**", &["receiver"])]);
+    world.start().await.process.terminate(PATIENCE).await;
+    let world =
+        world.source("pay", json!({ "topic": "paid", "idempotencyKeyPath": "$.id", "http": { "path": "/pay" } }));
+    is_refused(&world, "owner, tenant").await;
+}

@@ -16,7 +16,7 @@ use queuebox_core::{
     ports::{
         Store,
         endpoints::By,
-        schema::{Hazard, SchemaReport},
+        schema::{Hazard, OwnInserts, SchemaReport},
     },
     retry::Backoff,
     settings::BodyMode,
@@ -187,14 +187,14 @@ pub(super) async fn try_open(
             unfinished.finish(|step| startup.report_step(step)).await?;
             report = store.check().await?;
         }
-        if let Some(lack) = lacking_column(relay, store.as_ref()) {
+        if let Some(lack) = lacking_column(relay, store.as_ref()).or_else(|| store.refusal_of(own_inserts(relay))) {
             return Err(Fault::misconfigured(FaultCode::Schema, lack));
         }
         check_access(relay, store.as_ref()).await?;
         for problem in check_endpoints(relay, store.as_ref()).await? {
             tracing::warn!("{problem}");
         }
-        if forwards(relay) {
+        if own_inserts(relay).forwards {
             store.forwarding_problems().iter().for_each(|problem| tracing::warn!("{problem}"));
         }
         let shared_inbox = store.check_inbox_owner(true).await?;
@@ -285,9 +285,12 @@ fn add_field_hint(relay: &Relay, mut fault: Fault) -> Fault {
     fault
 }
 
-/// Whether the Relay inserts received messages into its outbox.
-pub fn forwards(relay: &Relay) -> bool {
-    relay.sources.iter().any(|source| source.settings.consumption == Consumption::Push)
+/// The rows that the Relay inserts into its outbox.
+pub fn own_inserts(relay: &Relay) -> OwnInserts {
+    OwnInserts {
+        forwards: relay.sources.iter().any(|source| source.settings.consumption == Consumption::Push),
+        copies: relay.routes.iter().any(|route| route.destinations.len() > 1 || !route.with_endpoints.is_empty()),
+    }
 }
 
 /// What helps if the database refuses a token of `awsIam`, `googleIam` or `oauth2`. The store takes that for a password.

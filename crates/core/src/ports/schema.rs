@@ -141,8 +141,19 @@ pub struct Takeover {
     pub key_header: Option<String>,
     /// The messages of a table without a key may be delivered in any order.
     pub allows_any_order: bool,
-    /// The Relay forwards received messages, so the table must hold their topics and keys.
+    /// The table is refused unless its rows show that the application doesn't delete them at once.
+    pub demands_staying_rows: bool,
+    /// The table must take these rows.
+    pub inserts: OwnInserts,
+}
+
+/// The rows that a Relay inserts into its outbox.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct OwnInserts {
+    /// Received messages.
     pub forwards: bool,
+    /// Copies for several destinations, or for endpoints.
+    pub copies: bool,
 }
 
 impl Takeover {
@@ -191,6 +202,11 @@ pub trait Schema: Send + Sync + 'static {
     /// After [`Schema::check`]: the columns of the outbox that are too short for forwarded messages, each with what to do.
     fn forwarding_problems(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// After [`Schema::check`]: why the outbox would refuse these rows, and what to do.
+    fn refusal_of(&self, _inserts: OwnInserts) -> Option<String> {
+        None
     }
 
     /// The version of the tables at the last check. It rises when they are migrated while the store is in use.

@@ -17,6 +17,7 @@ use queuebox_core::{
 use crate::{
     Names, constraints,
     refresh::{self, Refresh},
+    required_columns::RequiredColumns,
     schema::Note,
     takeover::{shortcoming, unusable},
 };
@@ -65,11 +66,13 @@ pub struct Adaptations {
     problems: Vec<String>,
     /// The same for what matters only if received messages are forwarded.
     pub forwarding_problems: Vec<String>,
+    /// What matters only if QueueBox inserts rows.
+    pub required: RequiredColumns,
 }
 
 impl Adaptations {
     /// `capacity` looks for a column of `outbox` or `inbox` by QueueBox's name for it.
-    pub fn of(names: &Names, capacity: impl Fn(&str, &str) -> Option<Capacity>) -> Self {
+    pub fn of(names: &Names, required: RequiredColumns, capacity: impl Fn(&str, &str) -> Option<Capacity>) -> Self {
         let (mut shortcomings, mut problems) = (Vec::new(), Vec::new());
         for table in ["outbox", "inbox"] {
             let mut refuse = |column, is: &str, needed: &str| {
@@ -116,6 +119,7 @@ impl Adaptations {
             shortcomings,
             problems,
             forwarding_problems,
+            required,
         }
     }
 
@@ -133,11 +137,12 @@ impl Adaptations {
         names: &Names,
         definitions: &[(&str, String)],
     ) -> Result<(), String> {
-        if takeover.forwards {
+        if takeover.inserts.forwards {
             self.problems.append(&mut self.forwarding_problems);
         }
+        self.problems.extend(self.required.refusal_of(takeover.inserts));
         for (table, definition) in definitions {
-            self.problems.extend(constraints::problems(names, table, definition, takeover.forwards));
+            self.problems.extend(constraints::problems(names, table, definition, takeover.inserts.forwards));
         }
         if self.problems.is_empty() { Ok(()) } else { Err(self.problems.join("\n")) }
     }

@@ -60,6 +60,7 @@ pub mod portable;
 pub mod pull;
 pub mod records;
 pub mod refresh;
+pub mod required_columns;
 pub mod retention;
 pub mod rows;
 pub mod schema;

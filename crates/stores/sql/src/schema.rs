@@ -15,6 +15,7 @@ use crate::{
     errors::Misconfigured,
     header_columns::{self, HeaderColumn},
     migrations::{check_baseline, plan, verify},
+    required_columns::RequiredColumns,
     takeover,
     template::one_line,
 };
@@ -43,6 +44,9 @@ pub trait ColumnType {
 
     /// What it can hold.
     fn capacity(&self) -> Capacity;
+
+    /// Whether an insert must have a value for it.
+    fn is_required(&self) -> bool;
 
     /// The type that `column` needs, if this one would make statements fail or change a message.
     fn needed(&self, table: &str, column: &str) -> Option<&'static str>;
@@ -262,7 +266,10 @@ impl<C> Tables<C> {
     where
         C: ColumnType,
     {
-        Adaptations::of(names, |table, column| self.column(names, table, column).map(C::capacity))
+        let required = self.outbox_columns().filter(|(_, column)| column.is_required()).map(|(name, _)| name);
+        Adaptations::of(names, RequiredColumns::of(names, required), |table, column| {
+            self.column(names, table, column).map(C::capacity)
+        })
     }
 
     /// Refuses all columns of a type that workers cannot use.

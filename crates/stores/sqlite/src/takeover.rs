@@ -13,6 +13,7 @@ use queuebox_sql::{
     adaptations::{Adaptations, Capacity},
     constraints, findings,
     optional::{self, Kind, OptionalColumns},
+    required_columns::RequiredColumns,
     tables::{
         self, Index, OUTBOX, Role,
         changes::{Change, compare},
@@ -186,7 +187,8 @@ impl SqliteStore {
 
     /// SQLite enforces no length and no range.
     pub(crate) fn adaptations(&self, outbox: &[Column]) -> Adaptations {
-        Adaptations::of(self.names(), |table, column| {
+        let required = outbox.iter().filter(|column| column.is_required).map(|column| column.name.as_str());
+        Adaptations::of(self.names(), RequiredColumns::of(self.names(), required), |table, column| {
             let column = self.column(outbox, column).filter(|_| table == "outbox")?;
             Some(Capacity { is_nullable: column.is_nullable, ..Capacity::default() })
         })
@@ -281,10 +283,7 @@ impl SqliteStore {
         script.check_order(self.names(), takeover, has);
         script.check_key_header(self, takeover).await;
         self.add_steps(&mut script, takeover, &outbox, &actual, &order);
-        let required =
-            outbox.iter().filter(|column| column.is_required && !takeover::is_filled(self.names(), &column.name));
         script.unsent_columns(self.names(), &self.find_optional(&outbox, &[]).unwrap_or_default(), &own);
-        script.required_columns(&required.map(|column| column.name.clone()).collect::<Vec<_>>());
         Ok(script.text())
     }
 

@@ -159,12 +159,7 @@ impl MysqlStore {
         let finish = format!("ALTER TABLE {{outbox}} DROP COLUMN {UNFINISHED}");
         script.guard = None;
         script.section("Workers accept the table from here on.", render(vec![finish]));
-        let required = actual.outbox_columns().filter(|(name, column)| {
-            let is_filled = column.has_default || column.counts_up || column.is_generated;
-            !column.is_nullable && !is_filled && !takeover::is_filled(&self.names, name)
-        });
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
-        script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(self.with_times_kept(&actual, &script.text()))
     }
 

@@ -25,6 +25,10 @@ impl ColumnType for Column {
         }
     }
 
+    fn is_required(&self) -> bool {
+        !(self.is_nullable || self.has_default || self.counts_up || self.is_generated)
+    }
+
     fn needed(&self, table: &str, name: &str) -> Option<&'static str> {
         if table == "inbox" && !matches!(name, "id" | "claim_token") {
             return None;

@@ -191,6 +191,10 @@ impl Schema for PostgresStore {
         self.tables.get().optional.lack(table, column)
     }
 
+    fn refusal_of(&self, inserts: queuebox_core::ports::schema::OwnInserts) -> Option<String> {
+        self.tables().get().adaptations.required.refusal_of(inserts)
+    }
+
     fn forwarding_problems(&self) -> Vec<String> {
         self.tables().get().adaptations.forwarding_problems.clone()
     }

@@ -199,12 +199,7 @@ impl PostgresStore {
             grants.iter().map(|grant| format!("{grant} TO \"{role}\"")),
         );
         script.section("", render(vec!["COMMIT".to_owned(), "ANALYZE {outbox}".to_owned()]));
-        let required = actual.outbox_columns().filter(|(name, column)| {
-            let gets_a_default = *name == takeover::ROW_ID && column.is_text();
-            column.is_not_null && !column.is_filled() && !gets_a_default && !takeover::is_filled(&self.names, name)
-        });
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
-        script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
     }
 
@@ -274,7 +269,12 @@ UPDATE {{outbox}} o SET {{o.sequence}} = w.place FROM waiting w WHERE o.tableoid
             let checks = self.db.rows(&self.sql(CHECKS), Args::new().bind(name.trim())).await?;
             definitions.push((*table, checks.first().map_or(Ok(String::new()), |row| RowReader::of(row).next())?));
         }
-        actual.adaptations(&self.names).demand_room(takeover, &self.names, &definitions).map_err(refuse)
+        let mut adaptations = actual.adaptations(&self.names);
+        // The script gives it a default.
+        if actual.row_id(&self.names).is_some_and(Column::is_text) {
+            adaptations.required.forget(takeover::ROW_ID);
+        }
+        adaptations.demand_room(takeover, &self.names, &definitions).map_err(refuse)
     }
 
     /// Returns the templates that create the indexes which the outbox lacks.

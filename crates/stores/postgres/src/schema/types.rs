@@ -20,6 +20,10 @@ impl ColumnType for Column {
         Capacity { length: self.length, is_nullable: !self.is_not_null, is_tiny: false, refuses_text: !self.is_text() }
     }
 
+    fn is_required(&self) -> bool {
+        self.is_not_null && !self.is_filled()
+    }
+
     fn needed(&self, table: &str, name: &str) -> Option<&'static str> {
         let type_name = self.type_name.as_str();
         let (fits, needed) = match (table, name) {

@@ -264,10 +264,3 @@ impl OwnColumns<'_> {
         Ok(order)
     }
 }
-
-/// Whether QueueBox always has a value for the outbox column `name` when it inserts a row, or gives it a default.
-pub fn is_filled(names: &Names, name: &str) -> bool {
-    let filled = ["id", "topic", "payload", "headers", "state", "attempt", "crashes", "sequence"];
-    let times = ["scheduled_at", "created_at", "updated_at"];
-    filled.into_iter().chain(times).any(|column| names.outbox_column(column).eq_ignore_ascii_case(name))
-}

@@ -139,17 +139,6 @@ impl Script {
         self.section("Retention counts the age of old rows from now.", statements);
     }
 
-    /// Names columns for which QueueBox has no value when it inserts a row.
-    pub fn required_columns(&mut self, columns: &[String]) {
-        if !columns.is_empty() {
-            self.comment(&format!(
-                "QueueBox inserts rows too: for received messages, and for routes with several destinations.\n\
-                 If you use these, allow NULL or set a default in: {}.",
-                columns.join(", ")
-            ));
-        }
-    }
-
     /// Names the columns of the application that receivers don't get.
     pub fn unsent_columns(&mut self, names: &Names, optional: &OptionalColumns, own: &OwnColumns<'_>) {
         let is_sent = |name: &str| crate::header_columns::used(names, optional).any(|used| (own.is_same)(used, name));

@@ -106,6 +106,10 @@ impl ColumnType for Column {
         }
     }
 
+    fn is_required(&self) -> bool {
+        !self.is_nullable && !self.has_default
+    }
+
     fn needed(&self, table: &str, name: &str) -> Option<&'static str> {
         let is = |wanted: &str| self.type_name.eq_ignore_ascii_case(wanted);
         let (fits, needed) = match (table, name) {

@@ -158,11 +158,7 @@ SET NOCOUNT ON;
             script.record_time(&self.names, Dialect::SqlServer, deferred);
         }
         script.section("", ["COMMIT TRANSACTION".to_owned()]);
-        let required = actual.outbox_columns().filter(|(name, column)| {
-            !column.is_nullable && !column.has_default && !takeover::is_filled(&self.names, name)
-        });
         script.unsent_columns(&self.names, &self.find_optional(&actual).unwrap_or_default(), &own);
-        script.required_columns(&required.map(|(name, _)| name.to_owned()).collect::<Vec<_>>());
         Ok(script.text())
     }
 
