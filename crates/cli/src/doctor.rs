@@ -23,6 +23,7 @@ use queuebox_core::{
         Destination, Scope, Store,
         schema::{Finding, Level, MigrateOptions},
         triggers::{PublishedTable, Search, TriggerState},
+        vanishing::UnseenInserts,
     },
     redact::redact,
 };
@@ -179,6 +180,11 @@ async fn pauses(relay: &Relay, store: &dyn Store) -> Vec<Finding> {
     let obstacles = Obstacles::new(relay, &store.pauses().await.unwrap_or_default());
     let paused = relay.destinations.iter().filter_map(|it| obstacles.at(&[&it.name]));
     paused.map(|why| finding("pauses", Level::Warning, why, None)).collect()
+}
+
+async fn vanishing_rows(store: &dyn Store) -> Option<Finding> {
+    let hazard = store.unseen_inserts().await.ok()??.since(UnseenInserts::default())?;
+    Some(finding("deleted rows", Level::Warning, &hazard.detail, Some(&hazard.fix)))
 }
 
 async fn inbox_owner(store: &dyn Store) -> Option<Finding> {

@@ -42,6 +42,11 @@ pub struct Options {
     /// Deliver the messages in any order, if the table has no column for their key.
     #[arg(long, conflicts_with_all = ["key", "key_header"])]
     any_order: bool,
+
+    /// Confirm that your application leaves its rows in the table when it commits. This is needed if the table is empty,
+    /// or if nearly all its rows have been deleted.
+    #[arg(long)]
+    rows_stay: bool,
 }
 
 fn condition(rows: &str) -> Result<String, String> {

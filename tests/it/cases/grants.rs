@@ -51,7 +51,7 @@ async fn a_user_of_a_table_that_was_taken_over_gets_its_rights_on_mysql() {
     let user = format!("w{}", &uuid::Uuid::new_v4().simple().to_string()[..20]);
     world.db.execute("CREATE TABLE events (id CHAR(36) PRIMARY KEY, topic TEXT, payload JSON)").await;
     world.db.execute(&format!("CREATE USER {user} IDENTIFIED BY 'w'; GRANT SELECT ON events TO {user}")).await;
-    let (is_ok, script, log) = run(&world, &["takeover", "--sent", "all", "--any-order"]).await;
+    let (is_ok, script, log) = run(&world, &["takeover", "--sent", "all", "--any-order", "--rows-stay"]).await;
     assert!(is_ok, "{log}");
     world.db.execute(&script).await;
     let world = Box::pin(gets_its_rights(world, &user)).await;

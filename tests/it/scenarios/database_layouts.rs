@@ -188,7 +188,7 @@ async fn doctor_warns_of_many_partitions(kind: Kind) {
     let part = |n| format!("; CREATE TABLE part_{n} PARTITION OF outbox FOR VALUES WITH (MODULUS 17, REMAINDER {n})");
     let parts = if kind == Kind::Mysql { " PARTITIONS 17".to_owned() } else { (0..17).map(part).collect() };
     world.db.execute(&format!("{table}{parts}")).await;
-    world.db.execute(&world.printed(&["takeover", "--sent", "all", "--any-order"]).await).await;
+    world.db.execute(&world.printed(&["takeover", "--sent", "all", "--any-order", "--rows-stay"]).await).await;
     world.migrate().await;
     let (_, said, _) = world.command(&["doctor"]).await;
     assert!(said.contains("has 17 partitions") && !said.contains("pending migrations"), "{said}");

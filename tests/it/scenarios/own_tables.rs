@@ -28,7 +28,7 @@ async fn take_over(world: &World) -> Result<String, String> {
 }
 
 async fn take_over_with(world: &World, options: &[&str]) -> Result<String, String> {
-    let takeover = [&["takeover", "--sent", "none"], options].concat();
+    let takeover = [&["takeover", "--sent", "none", "--rows-stay"], options].concat();
     let script = match command(world, &takeover).await {
         Err(refusal) if refusal.contains("--any-order") => {
             command(world, &[&takeover[..], &["--any-order"]].concat()).await?

@@ -257,6 +257,9 @@ async fn takeover_warns_of_rows_that_a_policy_hides(kind: Kind) {
         let takeover = world.program(&["takeover", "--sent", PUBLISHED, "--key", "all", "-f"]).arg(&manifests);
         takeover.env("DATABASE_URL", &url).run(PATIENCE).await.2
     };
+    let refusal = said().await;
+    assert!(refusal.contains("the table shows no rows: row-level security on events"), "{refusal}");
+    db.execute("CREATE POLICY early ON events USING (seq < 9)").await;
     let log = said().await;
     assert!(log.contains("warning: the counts of rows may be too low: row-level security on events"), "{log}");
     db.execute(log.split_once("run: ").unwrap().1.split_once(", or: ").unwrap().0).await;
@@ -357,7 +360,7 @@ print([name for name in sys.argv[1:] if include_object(None, name, 'table', True
 async fn each_command_names_a_takeover_that_is_half_done_on_mysql() {
     let world = World::on(Kind::Mysql).await;
     world.db.execute("CREATE TABLE outbox (topic TEXT, payload TEXT)").await;
-    let script = world.printed(&["takeover", "--sent", "all", "--any-order"]).await;
+    let script = world.printed(&["takeover", "--sent", "all", "--any-order", "--rows-stay"]).await;
     world.db.execute(script.split_once("-- Workers accept the table").unwrap().0).await;
     for command in ["run", "migrate", "doctor"] {
         let (is_ok, out, log) = world.command(&[command]).await;

@@ -31,6 +31,7 @@ pub(super) fn exceeded_limit(ExceededLimit { destination, limit, detail }: &Exce
 pub(super) fn hazard(hazard: &Hazard) -> Cause {
     let (kind, what) = match hazard.kind {
         HazardKind::RowsHidden => (CauseKind::RowsHidden, "Rows hidden from the worker"),
+        HazardKind::RowsDeleted => (CauseKind::RowsDeleted, "Rows deleted before their delivery"),
         HazardKind::SharedInbox => (CauseKind::SharedInbox, "Inbox shared with another Relay"),
         HazardKind::OtherTables => (CauseKind::OtherTables, "Second set of tables found"),
         HazardKind::SequenceUnordered => (CauseKind::SequenceUnordered, "Order of messages at risk"),

@@ -81,6 +81,8 @@ pub enum CauseKind {
     SharedInbox,
     /// The worker cannot see all rows of its tables.
     RowsHidden,
+    /// The application seems to delete its rows before a worker can see them.
+    RowsDeleted,
     /// The database has a second set of tables.
     OtherTables,
     /// The counter of the column `sequence` is below that of waiting rows.

@@ -21,6 +21,7 @@ pub mod schema;
 pub mod source;
 pub mod triggers;
 pub mod undelivered;
+pub mod vanishing;
 pub mod waiting;
 
 pub use destination::{Delivery, Destination};

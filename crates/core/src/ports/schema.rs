@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use super::{
     blocker::{Blocker, Waiter},
     triggers::{PublishedTable, Search, Trigger},
+    vanishing::UnseenInserts,
 };
 use crate::Fault;
 
@@ -97,6 +98,8 @@ pub struct Hazard {
 pub enum HazardKind {
     /// The login cannot see all rows, for example because of a policy.
     RowsHidden,
+    /// The application seems to delete its rows before a worker can see them.
+    RowsDeleted,
     /// Relays with different outboxes use one inbox.
     SharedInbox,
     /// There is a second set of tables, which applications may write to.
@@ -249,6 +252,11 @@ pub trait Schema: Send + Sync + 'static {
     /// A counter that is behind is raised instead, if the login may. So commands that only read must not call this.
     async fn hazards(&self) -> Result<Vec<Hazard>, Fault> {
         Ok(Vec::new())
+    }
+
+    /// The counters of an application's own outbox, if its newest rows are gone although workers keep delivered ones.
+    async fn unseen_inserts(&self) -> Result<Option<UnseenInserts>, Fault> {
+        Ok(None)
     }
 
     /// Fails with the code `open_tables` if an anonymous role can use QueueBox's tables or these tables of endpoints, unless

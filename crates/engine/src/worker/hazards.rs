@@ -6,6 +6,7 @@ use queuebox_core::ports::{
     Store,
     schema::{Connections, Hazard, HazardKind},
     triggers::{PublishedTable, Search},
+    vanishing::UnseenInserts,
 };
 use tokio::{sync::watch, time::sleep};
 
@@ -39,6 +40,15 @@ pub(super) async fn watch_hazards(relay: Arc<RelayConfig>, store: Arc<dyn Store>
         }
         sleep(ASK_EVERY).await;
     }
+}
+
+/// `first` has the counters from when the newest rows were first missing. Retention may have deleted those.
+async fn vanishing_rows(store: &dyn Store, first: &mut Option<UnseenInserts>) -> Option<Hazard> {
+    let Some(unseen) = store.unseen_inserts().await.ok()? else {
+        *first = None;
+        return None;
+    };
+    unseen.since(*first.get_or_insert(unseen))
 }
 
 /// The workers keep their connections, so it is the application that the server refuses.

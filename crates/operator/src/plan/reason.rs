@@ -48,6 +48,7 @@ pub const OUTBOX_STALLED: &str = "OutboxStalled";
 pub const FORWARDING_STALLED: &str = "ForwardingStalled";
 pub const FORWARDING_FAILING: &str = "ForwardingFailing";
 pub const ROWS_HIDDEN: &str = "RowsHidden";
+pub const ROWS_DELETED: &str = "RowsDeleted";
 pub const OTHER_TABLES: &str = "OtherTables";
 pub const SEQUENCE_BEHIND: &str = "SequenceBehind";
 pub const BLOCKED: &str = "Blocked";

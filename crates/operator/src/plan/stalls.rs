@@ -29,6 +29,7 @@ fn of_cause(cause: &status::Cause) -> Option<Cause> {
         CauseKind::ForwardingStalled => reason::FORWARDING_STALLED,
         CauseKind::ForwardingFailing if is_lasting => reason::FORWARDING_FAILING,
         CauseKind::RowsHidden => reason::ROWS_HIDDEN,
+        CauseKind::RowsDeleted => reason::ROWS_DELETED,
         CauseKind::OtherTables => reason::OTHER_TABLES,
         CauseKind::SequenceBehind => reason::SEQUENCE_BEHIND,
         // Of a later release. Causes of earlier ones have no reason.

@@ -4,11 +4,15 @@
 //! The other hazards don't exist here. The servers have no row-level security, the start refuses a view because it has
 //! no unique index, and InnoDB keeps `AUTO_INCREMENT` above the rows.
 
-use queuebox_core::ports::schema::{Connections, Hazard, HazardKind};
+use queuebox_core::ports::{
+    schema::{Connections, Hazard, HazardKind},
+    vanishing::UnseenInserts,
+};
 use queuebox_sql::{
     Condition,
     hazards::{hazard, unserved_outbox},
     names::is_schema_name,
+    takeover::vanishing::is_watched,
 };
 
 use crate::{MysqlStore, db::Args, error::Error, row_reader::RowReader};
@@ -25,6 +29,8 @@ const IS_UNSERVED: &str = "
 SELECT 1 FROM {outbox} o WHERE o.{o.state} = 'pending' AND o.{o.sequence} IS NOT NULL
    AND NOT EXISTS (SELECT 1 FROM {worker} w WHERE w.lease_expires_at > UTC_TIMESTAMP(6)) --if workers
  LIMIT 1";
+
+const HIGHEST: &str = "SELECT CAST(COALESCE(MAX(o.{o.sequence}), 0) AS SIGNED) FROM {outbox} o";
 
 /// Galera and group replication raise this where several members take writes, and so do users of circular replication.
 const INCREMENT: &str = "SELECT CAST(@@GLOBAL.auto_increment_increment AS SIGNED)";
@@ -60,6 +66,20 @@ impl MysqlStore {
         let fix = "send all writes to one server, and set auto_increment_increment = 1 (Galera: \
                    wsrep_auto_increment_control = OFF, group replication: single-primary mode)";
         Ok((step > 1).then(|| hazard(HazardKind::SequenceUnordered, false, &found, fix)))
+    }
+
+    /// An insert of many rows can leave as many numbers unused, so the upper half of all numbers must be missing.
+    pub(crate) async fn find_unseen_inserts(&self) -> Result<Option<UnseenInserts>, Error> {
+        if !is_watched(self, &self.names) {
+            return Ok(None);
+        }
+        // MySQL keeps the counter in information_schema for a day.
+        let definition = self.shown(&self.names.render("SHOW CREATE TABLE {outbox}", &[]), 1).await.unwrap_or_default();
+        let next = definition.split(' ').find_map(|word| word.strip_prefix("AUTO_INCREMENT=")?.parse::<i64>().ok());
+        let numbered = next.map_or(0, |next| next - 1);
+        let rows = self.db.rows_once(&self.names.render(HIGHEST, &[]), Args::new()).await?;
+        let highest: i64 = rows.first().map_or(Ok(0), |row| RowReader::of(row).next())?;
+        Ok((highest == 0 || highest < numbered / 2).then_some(UnseenInserts { numbered, deleted: None }))
     }
 
     /// Not blocking: the other outbox may belong to a Relay that is stopped.

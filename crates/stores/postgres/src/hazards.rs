@@ -6,11 +6,15 @@
 
 use std::sync::Arc;
 
-use queuebox_core::ports::schema::{Connections, Finding, Hazard, HazardKind};
+use queuebox_core::ports::{
+    schema::{Connections, Finding, Hazard, HazardKind},
+    vanishing::UnseenInserts,
+};
 use queuebox_sql::{
     Condition,
     findings::{ok, warning},
     hazards::{self, SEQUENCE_MARGIN, SEQUENCE_RAISED},
+    takeover::vanishing::{STATISTICS, is_watched},
 };
 use sqlx::postgres::PgRow;
 
@@ -91,6 +95,13 @@ SELECT s.seqrelid::regclass::text, has_sequence_privilege(s.seqrelid, 'SELECT'),
   JOIN pg_sequence s ON s.seqrelid = used.oid
  WHERE a.attrelid = to_regclass('{outbox}') AND a.attname = $1::name AND s.seqincrement > 0
    AND has_sequence_privilege(s.seqrelid, 'SELECT, USAGE')";
+
+/// Follows the [`STATISTICS`]. No index has all numbers, so a large table is read only if those look suspicious.
+const UNSEEN_INSERTS: &str = "
+SELECT n.numbered, s.deleted::bigint
+  FROM s, coalesce(pg_sequence_last_value(pg_get_serial_sequence('{outbox}', $1)), 0) AS n(numbered)
+ WHERE CASE WHEN s.bytes < 16000000 OR s.deleted > s.inserted / 2 AND s.updated < s.inserted / 2
+            THEN NOT EXISTS (SELECT FROM {outbox} o WHERE o.{o.sequence} > n.numbered - 20) END";
 
 /// One worker at a time, and only while the counter `$1` is still behind `$2`.
 const RAISE: &str = "
@@ -175,6 +186,16 @@ impl PostgresStore {
             found.push(self.sequence_hazard(&counter));
         }
         Ok(found)
+    }
+
+    pub(crate) async fn find_unseen_inserts(&self) -> Result<Option<UnseenInserts>, Error> {
+        if !is_watched(self, &self.names) {
+            return Ok(None);
+        }
+        let query = self.names.render(&format!("WITH s AS ({STATISTICS}) {UNSEEN_INSERTS}"), &[]);
+        let rows = self.glance(&query.into(), Args::new().bind(self.names.outbox_column("sequence"))).await?;
+        let Some(mut cells) = rows.first().map(RowReader::of) else { return Ok(None) };
+        Ok(Some(UnseenInserts { numbered: cells.next()?, deleted: Some(cells.next()?) }))
     }
 
     pub(crate) async fn count_connections(&self) -> Result<Option<Connections>, Error> {

@@ -53,6 +53,7 @@ pub fn local_times(columns: &[String], statements: &str) -> Hazard {
 pub fn finding(hazard: &Hazard) -> Finding {
     let check = match hazard.kind {
         HazardKind::RowsHidden => "policies",
+        HazardKind::RowsDeleted => "deleted rows",
         HazardKind::SharedInbox => "shared inbox",
         HazardKind::LocalTimes => "local times",
         HazardKind::DatabaseFull => "connections",

@@ -198,6 +198,7 @@ fn stall_of_one_worker_ends_delivering_at_once_but_not_ready() {
         ("OutboxStalled", json!(["outbox-poller"]), 10, ("False", "OutboxStalled")),
         ("OtherTables", json!([]), 60, ("True", "Delivering")),
         ("RowsHidden", json!(["outbox-poller"]), 0, ("False", "RowsHidden")),
+        ("RowsDeleted", json!(["outbox-poller"]), 0, ("False", "RowsDeleted")),
         ("ForwardingFailing", json!(["inbox-relay"]), 2, ("True", "Delivering")),
         ("OfALaterRelease", json!(["outbox-poller"]), 20, ("False", "Blocked")),
         ("OutboxRowsRefused", json!([]), 60, ("True", "Delivering")),

@@ -91,7 +91,7 @@ impl MysqlStore {
                 .is_some_and(|user| user.contains("caching_sha2_password"))
     }
 
-    async fn shown(&self, sql: &str, column: usize) -> Option<String> {
+    pub(crate) async fn shown(&self, sql: &str, column: usize) -> Option<String> {
         let rows = self.db.rows_once(sql, Args::new()).await.ok()?;
         Some(String::from_utf8_lossy(rows.first()?.try_get_unchecked(column).ok()?).into_owned())
     }
@@ -216,6 +216,10 @@ impl Schema for MysqlStore {
 
     async fn examine(&self) -> Result<Vec<Finding>, Fault> {
         Ok(self.examine_all().await?)
+    }
+
+    async fn unseen_inserts(&self) -> Result<Option<queuebox_core::ports::vanishing::UnseenInserts>, Fault> {
+        Ok(self.find_unseen_inserts().await?)
     }
 
     async fn hazards(&self) -> Result<Vec<queuebox_core::ports::schema::Hazard>, Fault> {

@@ -241,6 +241,10 @@ impl Schema for PostgresStore {
         Ok(self.examine_all().await?)
     }
 
+    async fn unseen_inserts(&self) -> Result<Option<queuebox_core::ports::vanishing::UnseenInserts>, Fault> {
+        Ok(self.find_unseen_inserts().await?)
+    }
+
     async fn hazards(&self) -> Result<Vec<Hazard>, Fault> {
         queuebox_sql::refresh::follow_migrations(self).await;
         let mut hazards = self.current_hazards().await?;

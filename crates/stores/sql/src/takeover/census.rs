@@ -5,7 +5,7 @@ use queuebox_core::{
     ports::schema::{Hazard, Takeover},
 };
 
-use super::{Filling, Ordinal, OwnColumns, Script};
+use super::{Filling, Ordinal, OwnColumns, Script, vanishing::demand_staying_rows};
 use crate::{
     Dialect, Names,
     portable::{Portable, in_dialect},
@@ -69,7 +69,7 @@ pub fn is_published(takeover: &Takeover) -> String {
 /// Begins the script of a first takeover with what will be sent. `created_at` is the column that gives the age of a row.
 ///
 /// # Errors
-/// The condition is invalid, or the table cannot be read.
+/// The condition is invalid, the table cannot be read, or its rows may be deleted at once.
 pub async fn begin<S: Scan>(
     store: &S,
     names: &Names,
@@ -80,6 +80,12 @@ pub async fn begin<S: Scan>(
     let Census { to_mark, marked, waiting, finished } = count(store, names, takeover, has_state, created_at).await?;
     let published = to_mark.rows + marked.rows;
     let unpublished = waiting.rows + finished.rows;
+    if takeover.demands_staying_rows {
+        if let (0, Some(Hazard { detail, fix, .. })) = (published + unpublished, store.blind_spot().await?) {
+            return Err(Fault::misconfigured("takeover", format!("the table shows no rows: {detail}; {fix}")));
+        }
+        demand_staying_rows(store, names, published + unpublished).await?;
+    }
     let oldest = match waiting.oldest_seconds {
         Some(seconds) => format!(", and the oldest of them is {} old", queuebox_core::age::short_age(seconds)),
         None if waiting.rows > 0 => {

@@ -4,6 +4,7 @@
 
 pub mod census;
 mod script;
+pub mod vanishing;
 
 use queuebox_core::ports::{Record, schema::Takeover};
 
