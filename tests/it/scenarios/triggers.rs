@@ -27,6 +27,23 @@ impl Shop {
         Self { world: World::with(db, tempfile::tempdir().unwrap()).await, mysql: Some(server) }
     }
 
+    /// The server must outlive the shop.
+    async fn on_postgres(server: &testkit::Postgres) -> Self {
+        let db = Db::postgres(server.fresh_database().await).await;
+        Self { world: World::with(db, tempfile::tempdir().unwrap()).await, mysql: None }
+    }
+
+    async fn is_mariadb(&self) -> bool {
+        self.mysql.is_some() && text(&self.world.db.row("SELECT VERSION() AS v").await, "v").contains("MariaDB")
+    }
+
+    /// What the command says when it prints no script.
+    async fn refusal(&self, arguments: &str) -> String {
+        let (is_ok, out, log) = self.world.command(&Vec::from_iter(arguments.split(' '))).await;
+        assert!(!is_ok && out.is_empty(), "{arguments}: {out}{log}");
+        log
+    }
+
     /// Another database on the same server.
     async fn twin(&self) -> Self {
         match &self.mysql {
@@ -126,6 +143,9 @@ macro_rules! on_all {
 
 mod checks;
 mod comparison;
+mod contents;
+mod events;
+mod replays;
 mod scripts;
 
 on_all!(changes_become_messages, odd_names_keys_and_values_fail_no_write, a_receivers_copy_ends_equal_to_the_table);
@@ -146,8 +166,8 @@ async fn changes_become_messages(shop: Shop) {
         ("absent --columns name", "not found"),
         ("outbox --columns topic", "QueueBox's own"),
     ] {
-        let (is_ok, out, log) = world.command(&format!("trigger {arguments}").split(' ').collect::<Vec<_>>()).await;
-        assert!(!is_ok && out.is_empty() && log.contains(reason), "{arguments}: {out}{log}");
+        let log = shop.refusal(&format!("trigger {arguments}")).await;
+        assert!(log.contains(reason), "{arguments}: {log}");
     }
     // The second script replaces the first.
     shop.trigger(&["users", "--columns", "hash"]).await;
@@ -321,7 +341,7 @@ async fn only_the_owner_needs_rights_on_an_outbox_that_was_taken_over_on_postgre
          CREATE ROLE {role}; CREATE SCHEMA shop AUTHORIZATION {role} CREATE TABLE users (id int PRIMARY KEY)"
     ))
     .await;
-    world.psql(&world.printed(&["takeover", "--sent", "all", "--any-order"]).await).await.unwrap();
+    world.psql(&world.printed(&["takeover", "--sent", "all", "--any-order", "--rows-stay"]).await).await.unwrap();
     let arguments = ["trigger", "shop.users", "--columns", "id"];
     assert!(world.command(&arguments).await.2.contains("no value for outbox column \"tenant\""));
     db.execute("ALTER TABLE events ALTER tenant DROP NOT NULL").await;

@@ -200,12 +200,14 @@ impl World {
         out
     }
 
-    /// Runs a script on the shared PostgreSQL server, each statement by itself.
+    /// Runs a script on PostgreSQL, each statement by itself.
     pub async fn psql(&self, script: &str) -> Result<(), String> {
-        let (file, database) = (self.folder().join("script.sql"), self.db.address.rsplit('/').next().unwrap());
+        let file = self.folder().join("script.sql");
         std::fs::write(&file, script).unwrap();
-        let done = testkit::postgres().await.try_psql(database, &format!("\\i '{}'", file.display())).await;
-        done.map(drop).map_err(|error| format!("{error:#}"))
+        let psql =
+            testkit::Process::program(testkit::on_path("psql").unwrap()).args(["-X", "-q", "-v", "ON_ERROR_STOP=1"]);
+        let (status, _, log) = psql.arg("-f").arg(file).arg(&self.db.address).run(PATIENCE).await;
+        if status.success() { Ok(()) } else { Err(log) }
     }
 
     /// Creates the tables without a worker.

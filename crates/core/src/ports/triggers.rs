@@ -1,6 +1,8 @@
 //! Triggers that publish the changes of an application's table.
 
-use serde::Serialize;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
 
 use super::schema::{Hazard, HazardKind};
 
@@ -15,6 +17,10 @@ pub struct Trigger {
     pub key_from: Vec<String>,
     /// How the key begins. `None` for the table.
     pub key_prefix: Option<String>,
+    /// The table is an application's outbox, and the trigger copies its inserts instead of publishing its changes.
+    pub events: Option<EventColumns>,
+    /// The script is printed although some changes of the table publish nothing.
+    pub accepts_gaps: bool,
     /// The script is for a migration tool, and not for the database's client.
     pub plain: bool,
     /// The script also publishes the rows that are there.
@@ -74,6 +80,9 @@ pub struct PublishedTable {
     pub key_prefix: String,
     /// The columns of its keys.
     pub key_from: Vec<String>,
+    /// Set if the table is an outbox whose inserts are copied. Topics and keys then come from its columns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub events: Option<EventColumns>,
     /// The result of the check.
     pub state: TriggerState,
     /// What is wrong.

@@ -16,7 +16,7 @@ async fn migrations_are_reported_with_their_repair(shop: Shop) {
     let rename = "ALTER TABLE orders RENAME COLUMN status TO phase";
     cases.extend(match db.kind {
         Kind::Postgres => vec![
-            (rename, "Broken", "status is gone"),
+            (rename, "Outdated", "status was renamed"),
             ("ALTER TABLE orders DISABLE TRIGGER USER", "Broken", "disabled"),
             ("ALTER TABLE orders ALTER total TYPE text", "Outdated", "from int4 to text"),
             ("CREATE TABLE archive () INHERITS (orders)", "Broken", "archive inherits"),
@@ -154,4 +154,105 @@ async fn missing_rights_are_named_on_mysql_and_mariadb() {
         shop.world.db.execute("ALTER TABLE orders ENGINE = MyISAM").await;
         assert!(shop.world.command(&["trigger", "orders", "--columns", "status"]).await.2.contains("engine MyISAM"));
     }
+}
+
+on_all!(a_write_is_never_published_without_its_key);
+
+async fn a_write_is_never_published_without_its_key(shop: Shop) {
+    let db = &shop.world.db;
+    shop.create_orders().await;
+    db.execute("INSERT INTO orders VALUES (1, 'new', 7)").await;
+    shop.trigger(&["orders", "--columns", "status", "--key-from", "total"]).await;
+    db.execute("ALTER TABLE orders RENAME COLUMN id TO number").await;
+    let deleted = db.try_execute("DELETE FROM orders").await;
+    if db.kind == Kind::Mysql {
+        assert!(deleted.unwrap_err().to_string().contains("'id'"));
+        assert_eq!(shop.list().await[0]["state"], "Broken");
+        return;
+    }
+    let old = json!({ "id": 1, "total": 7, "status": "new" });
+    assert_eq!(shop.published().await, [message("orders.deleted", "orders:7", &old, &Value::Null)]);
+    if db.try_execute("ALTER TABLE orders DROP total").await.is_ok() {
+        let refusal = db.try_execute("INSERT INTO orders VALUES (2, 'new')").await.unwrap_err().to_string();
+        assert!(refusal.contains("without its column total"), "{refusal}");
+    }
+}
+
+/// The dump leaves out the dropped column, so the number of `status` becomes that of `secret`.
+#[tokio::test]
+async fn a_restored_dump_never_publishes_another_column_on_postgres() {
+    let shop = Shop::on(Kind::Postgres).await;
+    shop.world.migrate().await;
+    let table =
+        "CREATE TABLE orders (id int PRIMARY KEY, gone int, status text, secret text); ALTER TABLE orders DROP gone";
+    shop.world.db.execute(table).await;
+    shop.trigger(&["orders", "--columns", "status"]).await;
+    let dump = testkit::Process::program(testkit::on_path("pg_dump").unwrap()).arg(&shop.world.db.address);
+    let (staging, (status, dump, log)) = (shop.twin().await, dump.run(PATIENCE).await);
+    assert!(status.success(), "{log}");
+    staging.run(&dump).await.unwrap();
+    let db = &staging.world.db;
+    db.execute("ALTER TABLE orders RENAME status TO phase; INSERT INTO orders VALUES (1, 'new', 'private')").await;
+    assert_eq!(staging.published().await[0][2]["new"], json!({ "id": 1 }));
+    assert_eq!(staging.list().await[0]["state"], "Broken");
+
+    staging.trigger(&["orders", "--columns", "phase"]).await;
+    db.execute("ALTER TABLE orders RENAME phase TO stage; INSERT INTO orders VALUES (2, 'new', 'private')").await;
+    assert_eq!(staging.published().await[0][2]["new"], json!({ "id": 2, "phase": "new" }));
+}
+
+#[tokio::test]
+async fn generated_columns_are_refused_or_reported_on_postgres_18() {
+    let server = testkit::private_postgres_version("18").await;
+    let shop = Shop::on_postgres(&server).await;
+    let db = &shop.world.db;
+    shop.create_orders().await;
+    let column = "ALTER TABLE orders ADD twice int GENERATED ALWAYS AS (total * 2)";
+    db.execute(column).await;
+    for options in ["--columns twice --accept-gaps", "--columns status --key-from twice"] {
+        assert!(shop.refusal(&format!("trigger orders {options}")).await.contains("virtual column twice"));
+    }
+    db.execute(&format!("ALTER TABLE orders DROP twice; {column} STORED")).await;
+    shop.trigger(&["orders", "--columns", "twice"]).await;
+    db.execute("INSERT INTO orders VALUES (1, 'new', 4); ALTER TABLE orders ALTER twice SET EXPRESSION AS (total * 3)")
+        .await;
+    shop.repair("Broken", "another expression").await;
+    assert_eq!(Vec::from_iter(shop.published().await.iter().map(|it| number(&it[2]["new"], "twice"))), [8, 12]);
+    db.execute(&format!("ALTER TABLE orders DROP twice; {column}")).await;
+    shop.repair("Broken", "virtual column twice").await;
+}
+
+#[tokio::test]
+async fn a_cascade_under_a_generated_column_is_refused_on_mysql_and_mariadb() {
+    for server in [testkit::mysql().await, testkit::mariadb().await] {
+        let shop = Shop::on_server(server).await;
+        shop.create_orders().await;
+        let table =
+            "CREATE TABLE items (id INT PRIMARY KEY, n INT, order_id INT, is_loose INT AS (order_id IS NULL) VIRTUAL,
+                                         FOREIGN KEY (order_id) REFERENCES orders (id) ON DELETE SET NULL)";
+        shop.world.db.execute(table).await;
+        shop.trigger(&["items", "--columns", "n"]).await;
+        let refusal = shop.refusal("trigger items --columns is_loose").await;
+        assert!(refusal.contains("order_id cascades") && refusal.contains("--accept-gaps"), "{refusal}");
+        shop.trigger(&["items", "--columns", "is_loose", "--accept-gaps"]).await;
+        assert_eq!(shop.list().await[0]["state"], "Publishing");
+    }
+}
+
+#[tokio::test]
+async fn a_versioned_row_keeps_its_key_on_mariadb() {
+    let shop = Shop::on_server(testkit::mariadb().await).await;
+    let db = &shop.world.db;
+    shop.world.migrate().await;
+    db.execute(
+        "CREATE TABLE deals (id INT PRIMARY KEY, n INT, since TIMESTAMP(6) GENERATED ALWAYS AS ROW START,
+           ended TIMESTAMP(6) GENERATED ALWAYS AS ROW END, PERIOD FOR SYSTEM_TIME (since, ended)) WITH SYSTEM VERSIONING",
+    )
+    .await;
+    assert!(shop.refusal("trigger deals --columns n,ended").await.contains("system versioning"));
+    shop.trigger(&["deals", "--columns", "n"]).await;
+    db.execute("INSERT INTO deals (id, n) VALUES (1, 1); UPDATE deals SET n = 2; DELETE FROM deals").await;
+    assert_eq!(Vec::from_iter(shop.published().await.iter().map(|it| it[1].clone())), ["deals:1"; 3]);
+    db.execute("INSERT INTO deals (id, n) VALUES (1, 3); DELETE HISTORY FROM deals").await;
+    assert_eq!(Vec::from_iter(shop.published().await.iter().map(|it| it[0].clone())), ["deals.created"]);
 }

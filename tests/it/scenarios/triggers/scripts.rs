@@ -108,13 +108,26 @@ async fn the_owner_can_remove_what_an_administrator_has_added_on_postgres() {
 
 #[tokio::test]
 async fn a_decimal_keeps_its_digits_on_mysql_and_mariadb() {
-    for server in [testkit::mysql().await, testkit::mariadb().await] {
+    const AMOUNT: &str = "12345678901234567890.0123456789";
+    // Earlier releases have created the payload as JSON.
+    for (server, payload) in
+        [(testkit::mysql().await, "LONGTEXT"), (testkit::mysql().await, "JSON"), (testkit::mariadb().await, "JSON")]
+    {
         let shop = Shop::on_server(server).await;
+        let db = &shop.world.db;
         shop.world.migrate().await;
-        shop.world.db.execute("CREATE TABLE prices (id INT PRIMARY KEY, amount DECIMAL(30, 10))").await;
-        shop.trigger(&["prices", "--columns", "amount"]).await;
-        shop.world.db.execute("INSERT INTO prices VALUES (1, 12345678901234567890.0123456789)").await;
-        let row = shop.world.db.row("SELECT CONCAT('text ', payload) AS stored_text FROM outbox").await;
-        assert!(text(&row, "stored_text").contains("12345678901234567890.0123456789"), "{row}");
+        db.execute(&format!("ALTER TABLE outbox MODIFY payload {payload} NOT NULL")).await;
+        db.execute("CREATE TABLE prices (id INT PRIMARY KEY, amount DECIMAL(30, 10))").await;
+        db.execute(&format!("INSERT INTO prices VALUES (1, {AMOUNT})")).await;
+        shop.trigger(&["prices", "--columns", "amount", "--existing-rows"]).await;
+        db.execute(&format!(
+            "INSERT INTO prices VALUES (2, {AMOUNT}); UPDATE prices SET amount = amount + 0.0000000001"
+        ))
+        .await;
+        shop.world.start().await;
+        for request in shop.world.receiver.wait_for(4, PATIENCE).await {
+            assert!(request.json().to_string().contains(AMOUNT), "{payload}: {}", request.json());
+        }
+        shop.world.finish().await;
     }
 }

@@ -25,6 +25,8 @@ pub(super) struct Column {
     pub length: usize,
     pub has_default: bool,
     pub is_nullable: bool,
+    /// The expression of a generated column. Otherwise empty.
+    pub generation: String,
 }
 
 #[derive(Default)]
@@ -43,7 +45,7 @@ impl Table {
     ) -> Result<Option<Self>, Fault> {
         let mut found = Self::default();
         for row in portable::texts(store, dialect.columns, &[schema, name]).await? {
-            let [schema, table, name, type_name, key_place, length, has_default, is_nullable] = row;
+            let [schema, table, name, type_name, key_place, length, has_default, is_nullable, generation] = row;
             (found.schema, found.name) = (schema, table);
             found.columns.push(Column {
                 name,
@@ -52,6 +54,7 @@ impl Table {
                 length: length.parse().unwrap_or(usize::MAX),
                 has_default: has_default == "1",
                 is_nullable: is_nullable == "1",
+                generation,
             });
         }
         Ok((!found.columns.is_empty()).then_some(found))
@@ -85,6 +88,8 @@ pub(super) struct Installed {
     pub defect: String,
     /// The same for what only harms the application.
     pub drawback: String,
+    /// For each recorded column, the name under which the trigger finds it by its number, on PostgreSQL.
+    pub numbered_columns: Vec<Option<String>>,
 }
 
 impl Installed {
@@ -159,10 +164,12 @@ impl Catalog {
             (None, Search::Recorded) => Some(catalog.publications.keys().map(|id| id.schema.clone()).collect()),
             (None, Search::All) => None,
         };
-        for [home, name, schema, table, body, definer, defect, drawback] in catalog.triggers(store, schemas).await? {
+        for row in catalog.triggers(store, schemas).await? {
+            let [home, name, schema, table, body, definer, defect, drawback, numbered_columns] = row;
             let Some(stem) = stem_of(dialect, &name) else { continue };
             let id = Id { schema: home, stem: stem.to_owned() };
-            let trigger = Installed { name, schema, table, body, definer, defect, drawback };
+            let numbered_columns = serde_json::from_str(&numbered_columns).unwrap_or_default();
+            let trigger = Installed { name, schema, table, body, definer, defect, drawback, numbered_columns };
             let is_own = id == catalog.id(&id.schema, &trigger.table) || catalog.is_written_by(&trigger);
             // Otherwise no Relay would report or remove a trigger whose outbox was moved or renamed.
             if !is_own
@@ -183,7 +190,7 @@ impl Catalog {
         &self,
         store: &impl Portable,
         schemas: Option<BTreeSet<String>>,
-    ) -> Result<Vec<[String; 8]>, Fault> {
+    ) -> Result<Vec<[String; 9]>, Fault> {
         let (Some(schemas), Database::Mysql) = (schemas, self.dialect.database) else {
             return portable::texts(store, self.dialect.triggers, &[&self.outbox.schema, &self.outbox.name]).await;
         };

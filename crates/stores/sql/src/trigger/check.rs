@@ -3,7 +3,7 @@
 use queuebox_core::{
     Fault,
     ports::triggers::{
-        PublishedTable, Search,
+        EventColumns, PublishedTable, Search,
         TriggerState::{self, Broken, Outdated, Publishing, Unchecked},
     },
 };
@@ -11,7 +11,8 @@ use queuebox_core::{
 use super::{
     Database, Dialect,
     catalog::{Catalog, Id, Installed, Publication, Table},
-    gaps,
+    events,
+    gaps::{self, Gap},
     grants::Rights,
     list, literal, mysql,
     record::{self, Record, RecordedColumn},
@@ -73,11 +74,12 @@ async fn check(
         columns: record.columns.iter().map(|column| column.name.clone()).collect(),
         key_prefix: record.key_prefix.as_ref().unwrap_or(&record.topic_prefix).clone(),
         key_from: if record.key_from.is_empty() { &record.primary_key } else { &record.key_from }.clone(),
+        events: record.events.clone(),
         state,
         problem: (state != Publishing).then_some(problem),
         fix: (state != Publishing).then_some(fix),
     };
-    if record.format > record::FORMAT {
+    if record.format > record::NEWEST_FORMAT {
         return Ok(report(Unchecked, "a later release has printed its triggers".into(), "upgrade QueueBox".into()));
     }
     let mut problems = Vec::new();
@@ -100,18 +102,30 @@ async fn check(
     }
     if !argument.eq_ignore_ascii_case(&record.topic_prefix) {
         let topics = &record.topic_prefix;
-        problems.push((Outdated, format!("it was renamed, and a new script changes its topics, which are {topics}.*")));
+        let change = format!(", and a new script changes its topics, which are {topics}.*");
+        problems.push((Outdated, format!("it was renamed{}", if record.events.is_some() { "" } else { &change })));
     }
-    problems.extend(trigger_problems(catalog, id, &table, publication));
+    problems.extend(trigger_problems(catalog, id, &table, publication, &record));
     problems.extend(column_problems(dialect, &table, &record, triggers));
-    if publication.record.is_some() {
-        let gaps = gaps::read(store, dialect, &table, &record).await?;
-        let new = gaps.into_iter().filter(|(id, _)| !record.gaps.contains(id));
-        problems.extend(new.map(|(_, text)| (Broken, format!("{text} (a new script accepts that)"))));
+    let gaps = gaps::read(store, dialect, &table, &record).await?;
+    for (id, Gap { text, wrong_column }) in &gaps {
+        if wrong_column.is_some() {
+            problems.push((Broken, text.clone()));
+        } else if publication.record.is_some() && !record.gaps.contains(id) {
+            problems.push((Broken, format!("{text} (--accept-gaps accepts that)")));
+        }
     }
     let state = problems.iter().map(|(state, _)| *state).max().unwrap_or(Publishing);
-    let load = if state == Broken { " --existing-rows" } else { "" };
-    let fix = format!("run what `{}{load}` prints", command(dialect, &argument, &table, &record));
+    // The new script can't have these columns.
+    let mut usable = table;
+    usable.columns.retain(|column| gaps.values().all(|gap| gap.wrong_column.as_ref() != Some(&column.name)));
+    let options = match &record.events {
+        Some(events) => options_of_events(dialect, &usable, events),
+        None => options_of_changes(dialect, &argument, &usable, &record),
+    };
+    let accept = if gaps.values().any(|gap| gap.wrong_column.is_none()) { " --accept-gaps" } else { "" };
+    let load = if state == Broken && record.events.is_none() { " --existing-rows" } else { "" };
+    let fix = format!("run what `queuebox trigger {} {options}{accept}{load}` prints", shell_word(&argument));
     Ok(report(state, list(problems, "; ", |(_, text)| text), fix))
 }
 
@@ -154,13 +168,20 @@ fn guess_record(dialect: &Dialect, table: &Table, triggers: &[Installed]) -> Rec
     Record {
         table: table.name.clone(),
         topic_prefix: prefix.or_else(from_code).unwrap_or_else(|| table.name.clone()),
-        columns: columns.map(|it| RecordedColumn { name: it.name.clone(), type_name: it.type_name.clone() }).collect(),
+        columns: columns.map(Into::into).collect(),
         primary_key: table.primary_key().into_iter().map(|column| column.name).collect(),
+        events: triggers.iter().any(|it| it.body.contains(events::TOMBSTONE)).then(EventColumns::default),
         ..Record::default()
     }
 }
 
-fn trigger_problems(catalog: &Catalog, id: &Id, table: &Table, publication: &Publication) -> Vec<Problem> {
+fn trigger_problems(
+    catalog: &Catalog,
+    id: &Id,
+    table: &Table,
+    publication: &Publication,
+    record: &Record,
+) -> Vec<Problem> {
     let (dialect, triggers) = (catalog.dialect, &publication.triggers);
     let Some(first) = triggers.first() else {
         return vec![(Broken, "its triggers are gone, so its changes publish nothing".into())];
@@ -170,7 +191,8 @@ fn trigger_problems(catalog: &Catalog, id: &Id, table: &Table, publication: &Pub
         problems
             .push((Broken, format!("its triggers are on the table {}, so its changes publish nothing", first.table)));
     }
-    for purpose in dialect.purposes.iter().filter(|it| !triggers.iter().any(|trigger| trigger.name.ends_with(**it))) {
+    let purposes = if record.events.is_some() { &dialect.purposes[..1] } else { dialect.purposes };
+    for purpose in purposes.iter().filter(|it| !triggers.iter().any(|trigger| trigger.name.ends_with(**it))) {
         problems.push((Broken, format!("its {purpose} trigger is gone")));
     }
     if !triggers.iter().all(|trigger| catalog.is_written_by(trigger)) {
@@ -182,35 +204,57 @@ fn trigger_problems(catalog: &Catalog, id: &Id, table: &Table, publication: &Pub
     let from_catalog = [(Broken, first.defect.clone()), (Outdated, first.drawback.clone())];
     problems.extend(from_catalog.into_iter().filter(|(_, text)| !text.is_empty()));
     if publication.record.is_none() {
-        let text = "its record is gone, so no worker checks its triggers (repeat any --key-from and --key-prefix)";
-        problems.push((Outdated, text.into()));
+        let options =
+            if record.events.is_some() { "--map and --header-columns" } else { "--key-from and --key-prefix" };
+        problems
+            .push((Outdated, format!("its record is gone, so no worker checks its triggers (repeat any {options})")));
     }
     problems
 }
 
 fn column_problems(dialect: &Dialect, table: &Table, record: &Record, triggers: &[Installed]) -> Vec<Problem> {
     let mut problems = Vec::new();
-    for RecordedColumn { name, type_name: old } in &record.columns {
-        let new = table.column(dialect, name).ok().map(|column| &column.type_name);
-        let option = if record.key_from.contains(name) { "--key-from" } else { "--columns" };
-        problems.push(match (new, dialect.database) {
+    for (place, RecordedColumn { name, type_name: old, generation }) in record.columns.iter().enumerate() {
+        let column = table.column(dialect, name).ok();
+        let option = match &record.events {
+            Some(events) if events.fields.values().any(|it| it == name) => "--map",
+            Some(_) => "--header-columns",
+            None if record.key_from.contains(name) => "--key-from",
+            None => "--columns",
+        };
+        let is_followed = match dialect.database {
+            Database::Postgres => triggers.iter().any(|it| it.numbered_columns.get(place).is_some_and(Option::is_some)),
+            Database::Mysql => false,
             // SQLite renames a column in the triggers too.
-            (None, Database::Sqlite) if !triggers.is_empty() && !is_read(dialect, triggers, name) => (
+            Database::Sqlite => !triggers.is_empty() && !is_read(dialect, triggers, name),
+        };
+        let spoils_values = |new: &str| match dialect.database {
+            Database::Mysql => mysql::Conversion::of(old) != mysql::Conversion::of(new),
+            _ => record.events.is_some() && events::is_binary(dialect, old) != events::is_binary(dialect, new),
+        };
+        problems.push(match column.map(|it| (&it.type_name, &it.generation)) {
+            None if is_followed => (
                 Outdated,
                 format!("the column {name} was renamed, and messages keep that name (add the new one to {option})"),
             ),
-            (None, _) => {
-                (Broken, format!("the column {name} is gone (if it was renamed, add the new name to {option})"))
-            }
-            (Some(new), Database::Mysql) if mysql::Conversion::of(old) != mysql::Conversion::of(new) => {
+            None => (Broken, format!("the column {name} is gone (if it was renamed, add the new name to {option})")),
+            Some((new, _)) if spoils_values(new) => {
                 (Broken, format!("the column {name} has changed from {old} to {new}, so its values may be wrong"))
             }
-            (Some(new), Database::Postgres) if old != new => (
+            Some((_, new))
+                if record.events.is_none() && !generation.is_empty() && !new.is_empty() && generation != new =>
+            {
+                (Broken, format!("the column {name} has another expression, whose values were not published"))
+            }
+            Some((new, _)) if dialect.database == Database::Postgres && old != new => (
                 Outdated,
                 format!("the column {name} has changed from {old} to {new}, which slows connections from before"),
             ),
-            _ => continue,
+            Some(_) => continue,
         });
+    }
+    if record.events.is_some() {
+        return problems;
     }
     let key = table.primary_key();
     let is_same_or_reported = |name: &String| table.column(dialect, name).ok().is_none_or(|it| it.key_place.is_some());
@@ -232,27 +276,42 @@ fn argument(catalog: &Catalog, id: &Id, table: &Table, record: &Record) -> Strin
     }
 }
 
-/// The command that prints the script again, for the columns that are left.
-fn command(dialect: &Dialect, argument: &str, table: &Table, record: &Record) -> String {
+/// The options that print the script of a trigger for events again.
+fn options_of_events(dialect: &Dialect, table: &Table, events: &EventColumns) -> String {
+    let mut options = "--events".to_owned();
+    for (option, columns) in [("--map", &events.fields), ("--header-columns", &events.headers)] {
+        let pairs = list(columns, ",", |(name, column)| {
+            let is_gone = !column.is_empty() && table.column(dialect, column).is_err();
+            format!("{name}={}", if is_gone { "NEW_NAME" } else { column })
+        });
+        if !pairs.is_empty() {
+            options += &format!(" {option} {}", shell_word(&pairs));
+        }
+    }
+    options
+}
+
+/// The same for changes, with the columns that are left.
+fn options_of_changes(dialect: &Dialect, argument: &str, table: &Table, record: &Record) -> String {
     let left = record.columns.iter().filter_map(|column| table.column(dialect, &column.name).ok());
     let mut columns = list(left.filter(|column| column.key_place.is_none()), ",", |column| column.name.clone());
     if columns.is_empty() {
         columns = list(table.primary_key(), ",", |column| column.name);
     }
-    let mut command = format!("queuebox trigger {} --columns {}", shell_word(argument), shell_word(&columns));
+    let mut options = format!("--columns {}", shell_word(&columns));
     if !record.key_from.is_empty() {
         let present = |name: &String| table.column(dialect, name).map_or("NEW_NAME", |it| it.name.as_str()).to_owned();
-        command += &format!(" --key-from {}", shell_word(&list(&record.key_from, ",", present)));
+        options += &format!(" --key-from {}", shell_word(&list(&record.key_from, ",", present)));
     }
     // Keys stay the same after a rename, because other tables may share them.
     let former_prefix = (argument != record.topic_prefix).then_some(&record.topic_prefix);
     if let Some(prefix) = record.key_prefix.as_ref().or(former_prefix) {
-        command += &format!(" --key-prefix {}", shell_word(prefix));
+        options += &format!(" --key-prefix {}", shell_word(prefix));
     }
-    command
+    options
 }
 
 fn shell_word(text: &str) -> String {
-    let is_plain = !text.is_empty() && text.chars().all(|it| it.is_alphanumeric() || "_.,-".contains(it));
+    let is_plain = !text.is_empty() && text.chars().all(|it| it.is_alphanumeric() || "_.,-=".contains(it));
     if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

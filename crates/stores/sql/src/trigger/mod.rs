@@ -1,4 +1,5 @@
-//! The scripts of `queuebox trigger`, which publish the changes of an application's table, and their check.
+//! The scripts of `queuebox trigger`, which publish the changes of an application's table or copy its [events], and their
+//! check.
 //!
 //! ```text
 //! catalog ─► plan ─► script of a database ─► triggers and their record ─► catalog ─► check
@@ -9,11 +10,13 @@
 //! - A script that fails leaves the earlier triggers working.
 //! - A message is inserted while its row is locked, so the messages of a row are numbered in the order of its changes.
 //! - The first load never waits for a row while it holds another, so it causes no deadlock in the application.
+//! - A receiver that applies the messages of each key in order ends with the table's rows, or the check reports why not.
 //! - Key and payload don't depend on the settings of the session that writes.
 //! - The application's names are quoted, and never pass through a template.
 
 mod catalog;
 mod check;
+mod events;
 mod gaps;
 mod grants;
 pub mod mysql;
@@ -54,7 +57,7 @@ pub struct Dialect {
     triggers: &'static str,
     /// Selects the [gaps] of a table by its schema and name: kind, name, and the column if only one is affected.
     gaps: &'static str,
-    /// How the names of a table's triggers end.
+    /// How the names of a table's triggers end. Events need only the first.
     purposes: &'static [&'static str],
     is_same_name: fn(&str, &str) -> bool,
     /// What to do about a table that is not found.

@@ -8,8 +8,10 @@ use queuebox_core::{
 use super::{
     Dialect,
     catalog::{Catalog, Column, Id, Publication, Table},
-    demand_printable, gaps, list, literal,
-    record::{self, Record, RecordedColumn},
+    demand_printable,
+    events::{self, Events},
+    gaps, list, literal,
+    record::{self, Record},
     refusal, warning,
 };
 use crate::{Names, portable::Portable};
@@ -62,7 +64,12 @@ impl Target {
         }
         let own = [catalog.outbox.name.as_str(), "queuebox_worker", "queuebox_lane", record::TABLE];
         if source.schema == catalog.outbox.schema && own.contains(&source.name.as_str()) {
-            return Err(refusal(format!("table {label:?} is QueueBox's own, so each message would cause another")));
+            let hint =
+                "; for --events, remove outboxTableName and columnMapping from the Relay, or give it another schema";
+            let hint = if trigger.events.is_some() { hint } else { "" };
+            return Err(refusal(format!(
+                "table {label:?} is QueueBox's own, so each message would cause another{hint}"
+            )));
         }
         let elsewhere = present.iter().flat_map(|it| &it.triggers).filter(|trigger| !trigger.is_on(&source));
         let mut renamed: Vec<_> = elsewhere.map(|it| (it.schema.clone(), it.table.clone())).collect();
@@ -79,7 +86,7 @@ impl Target {
         });
         if trigger.remove && !is_published {
             warnings += &warning(&format!("found no triggers on {label}; `queuebox trigger --list` shows all"));
-        } else if !trigger.remove && !former.is_empty() {
+        } else if !trigger.remove && trigger.events.is_none() && !former.is_empty() {
             warnings += &warning(&format!(
                 "the script replaces the triggers from before a rename, so topics change to {label}.*"
             ));
@@ -110,16 +117,19 @@ pub(super) struct Plan {
     pub primary_key: Vec<Column>,
     /// The columns of the message's key.
     key: Vec<Column>,
-    /// Both of these. An update of one is published as a deletion and a creation.
+    /// Both of these, of which an update is published as a deletion and a creation. For events, the essential columns.
+    /// A write fails if one is gone.
     pub identity: Vec<Column>,
     /// Those, then the named columns.
     pub columns: Vec<Column>,
+    /// Set if the trigger copies events instead of publishing changes.
+    pub events: Option<Events>,
     pub key_prefix: String,
     pub key_max: usize,
     pub payload_type: String,
     /// An `INSERT` up to its values.
     pub insert: String,
-    /// The values that follow topic, key and payload, each with its comma.
+    /// The values for the outbox's other columns that have no default, each with its comma.
     other_values: String,
     pub record: Record,
     /// The first lines of the script, with its warnings.
@@ -129,11 +139,26 @@ pub(super) struct Plan {
 impl Plan {
     pub async fn read(store: &impl Portable, target: &Target, names: &Names, trigger: &Trigger) -> Result<Self, Fault> {
         let mut plan = Self::new(target, names, trigger)?;
-        for (id, text) in gaps::read(store, target.catalog.dialect, &target.source, &plan.record).await? {
-            plan.record.gaps.push(id);
-            plan.warn(&text);
+        let gaps = gaps::read(store, target.catalog.dialect, &target.source, &plan.record).await?;
+        let wrong = list(gaps.values().filter(|gap| gap.wrong_column.is_some()), "; ", |gap| gap.text.clone());
+        if !wrong.is_empty() {
+            return Err(refusal(format!("table {:?}: {wrong}", trigger.table)));
         }
-        let keys = |it: &Record| (it.topic_prefix.clone(), it.key_prefix.clone(), it.key_from.clone());
+        if !gaps.is_empty() && !trigger.accepts_gaps {
+            let texts = list(gaps.values(), "; ", |gap| gap.text.clone());
+            return Err(refusal(format!(
+                "table {:?}: {texts}. If your receivers can do without those changes, add --accept-gaps",
+                trigger.table
+            )));
+        }
+        for (id, gap) in gaps {
+            plan.record.gaps.push(id);
+            plan.warn(&gap.text);
+        }
+        let keys = |it: &Record| {
+            let of_events = it.events.as_ref().map(|it| ["topic", "key"].map(|field| it.fields.get(field).cloned()));
+            (it.topic_prefix.clone(), it.key_prefix.clone(), it.key_from.clone(), of_events)
+        };
         let present = target.catalog.publications.get(&target.id).and_then(|it| it.record.as_ref());
         if present.is_some_and(|present| keys(present) != keys(&plan.record)) {
             plan.warn(
@@ -145,8 +170,9 @@ impl Plan {
 
     fn new(target: &Target, names: &Names, trigger: &Trigger) -> Result<Self, Fault> {
         let (Catalog { dialect, outbox, .. }, source, label) = (&target.catalog, &target.source, &trigger.table);
+        let events = trigger.events.as_ref().map(|asked| Events::find(dialect, source, asked)).transpose()?;
         let primary_key = source.primary_key();
-        if primary_key.is_empty() {
+        if primary_key.is_empty() && events.is_none() {
             return Err(refusal(format!(
                 "table {label:?} has no primary key, which keeps a row's messages in order; add one"
             )));
@@ -161,8 +187,11 @@ impl Plan {
             Ok::<_, Fault>(columns)
         };
         let key_from = extended(Vec::new(), &trigger.key_from)?;
-        let identity = extended(primary_key.clone(), &trigger.key_from)?;
-        let columns = extended(identity.clone(), &trigger.columns)?;
+        let identity = match &events {
+            Some(events) => extended(Vec::new(), &events.essential())?,
+            None => extended(primary_key.clone(), &trigger.key_from)?,
+        };
+        let columns = extended(identity.clone(), &events.as_ref().map_or(trigger.columns.clone(), Events::all))?;
         let key_prefix = trigger.key_prefix.as_ref().unwrap_or(label).clone();
         demand_printable(&key_prefix)?;
         columns.iter().try_for_each(|column| demand_printable(&column.name))?;
@@ -177,62 +206,48 @@ impl Plan {
                 )));
             }
         }
-        let (mut written, mut other_values) = (vec![topic, key, payload], String::new());
-        for column in outbox.columns.iter().filter(|column| !column.has_default) {
-            let is = |own| (dialect.is_same_name)(&column.name, names.outbox_column(own));
-            let value = if is("id") {
-                dialect.new_id.to_owned()
-            } else if column.is_nullable || is("topic") || is("key") || is("payload") {
-                continue;
-            } else if is("aggregate_type") {
-                literal(label)
-            } else if is("headers") {
-                literal("{}")
-            } else {
-                return Err(refusal(format!(
-                    "a trigger has no value for outbox column {:?}; allow NULL or set a default",
-                    column.name
-                )));
-            };
-            written.push(column);
-            other_values += &format!(", {value}");
-        }
-        let written = list(written, ", ", |column| dialect.quoted(&column.name));
+        let written = if events.is_some() { &events::WRITTEN[..] } else { &["topic", "key", "payload"] };
+        let (insert, other_values) = insert(target, names, label, written)?;
         let names_of = |columns: &[Column]| columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>();
         Ok(Self {
             heading: format!(
-                "-- Publishes the changes of {label}, with these columns: {}.\n{}",
+                "-- Publishes the {} of {label}, with these columns: {}.\n{}",
+                if events.is_some() { "events" } else { "changes" },
                 names_of(&columns).join(", "),
                 target.warnings
             ),
             record: Record {
-                format: record::FORMAT,
+                format: if events.is_some() { record::FORMAT_OF_EVENTS } else { record::FORMAT_OF_CHANGES },
                 table: source.name.clone(),
                 topic_prefix: label.clone(),
-                columns: columns
-                    .iter()
-                    .map(|it| RecordedColumn { name: it.name.clone(), type_name: it.type_name.clone() })
-                    .collect(),
+                columns: columns.iter().map(Into::into).collect(),
                 primary_key: names_of(&primary_key),
                 key_from: names_of(&key_from),
                 key_prefix: trigger.key_prefix.clone(),
                 gaps: Vec::new(),
+                events: events.as_ref().map(|events| events.recorded.clone()),
             },
             table: target.table_name(&source.schema, &source.name),
             key: if key_from.is_empty() { primary_key.clone() } else { key_from },
             primary_key,
             identity,
             columns,
+            events,
             key_prefix,
             key_max: key.length.min(KEY_MAX),
             payload_type: payload.type_name.clone(),
-            insert: format!("INSERT INTO {} ({written})", target.table_name(&outbox.schema, &outbox.name)),
+            insert,
             other_values,
         })
     }
 
     pub fn warn(&mut self, text: &str) {
         self.heading += &warning(&format!("{}: {text}", self.record.topic_prefix));
+    }
+
+    /// The place of a column in [`Plan::columns`], from 0.
+    pub fn place_of(&self, name: &str) -> usize {
+        self.columns.iter().take_while(|column| column.name != name).count()
     }
 
     /// The values for [`Plan::insert`].
@@ -244,6 +259,19 @@ impl Plan {
         )
     }
 
+    /// The values for the insert that a script tries first.
+    pub fn trial_values(&self, payload: &str) -> String {
+        match self.events {
+            Some(_) => format!("'trial', 'trial', 'null'{}{}", events::TRIAL_VALUES, self.other_values),
+            None => self.values("created", "'trial'", payload),
+        }
+    }
+
+    /// The statement that copies an event.
+    pub fn copy(&self, events: &Events, spelling: &impl events::Spelling) -> String {
+        format!("{} VALUES ({}{})", self.insert, events.values(spelling), self.other_values)
+    }
+
     /// The expressions that give a key when they are joined. In a composite key, colons are escaped as in a URL.
     pub fn key_parts(&self, text: impl Fn(&Column) -> String) -> Vec<String> {
         let part = |column| match self.key.len() {
@@ -252,4 +280,32 @@ impl Plan {
         };
         std::iter::once(literal(&self.key_prefix)).chain(self.key.iter().flat_map(part)).collect()
     }
+}
+
+/// An `INSERT` up to its values, which are those of the columns `filled` and then the second text.
+fn insert(target: &Target, names: &Names, label: &str, filled: &[&str]) -> Result<(String, String), Fault> {
+    let Catalog { dialect, outbox, .. } = &target.catalog;
+    let own = filled.iter().map(|column| outbox.column(dialect, names.outbox_column(column)));
+    let (mut written, mut other_values) = (own.collect::<Result<Vec<_>, _>>()?, String::new());
+    for column in outbox.columns.iter().filter(|column| !column.has_default) {
+        let is = |own: &str| (dialect.is_same_name)(&column.name, names.outbox_column(own));
+        let value = if is("id") {
+            dialect.new_id.to_owned()
+        } else if column.is_nullable || filled.iter().any(|own| is(own)) {
+            continue;
+        } else if is("aggregate_type") {
+            literal(label)
+        } else if is("headers") {
+            literal("{}")
+        } else {
+            return Err(refusal(format!(
+                "a trigger has no value for outbox column {:?}; allow NULL or set a default",
+                column.name
+            )));
+        };
+        written.push(column);
+        other_values += &format!(", {value}");
+    }
+    let written = list(written, ", ", |column| dialect.quoted(&column.name));
+    Ok((format!("INSERT INTO {} ({written})", target.table_name(&outbox.schema, &outbox.name)), other_values))
 }

@@ -21,8 +21,10 @@ use crate::{
 
 pub(super) const TABLE: &str = "queuebox_trigger";
 
-/// It rises when this release's check would misjudge the triggers of a later one.
-pub(super) const FORMAT: u32 = 1;
+/// The format of a record rises when the check of an earlier release would misjudge its triggers.
+pub(super) const FORMAT_OF_CHANGES: u32 = 1;
+pub(super) const FORMAT_OF_EVENTS: u32 = 2;
+pub(super) const NEWEST_FORMAT: u32 = FORMAT_OF_EVENTS;
 
 const COMMENTS: &str = "
 SELECT {readable n.nspname}, {readable left(o.name, -8)}, {readable o.comment}
@@ -58,8 +60,11 @@ pub(super) struct Record {
     pub primary_key: Vec<String>,
     pub key_from: Vec<String>,
     pub key_prefix: Option<String>,
-    /// The ids of the [gaps](super::gaps) that the user was warned of.
+    /// The ids of the [gaps](super::gaps) that the user has accepted.
     pub gaps: Vec<String>,
+    /// Set if the trigger copies [events](super::events).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub events: Option<EventColumns>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -67,6 +72,15 @@ pub(super) struct RecordedColumn {
     pub name: String,
     #[serde(rename = "type")]
     pub type_name: String,
+    /// The expression of a generated column.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub generation: String,
+}
+
+impl From<&Column> for RecordedColumn {
+    fn from(Column { name, type_name, generation, .. }: &Column) -> Self {
+        Self { name: name.clone(), type_name: type_name.clone(), generation: generation.clone() }
+    }
 }
 
 impl Record {

@@ -12,7 +12,8 @@ use crate::{Names, portable::Portable};
 
 const COLUMNS: &str = r#"
 SELECT '', t.name, c.name, c.type, CAST(nullif(c.pk, 0) AS TEXT), '',
-       CAST(c.dflt_value IS NOT NULL OR c.hidden > 0 OR c.pk > 0 AND upper(c.type) = 'INTEGER' AS TEXT), CAST(NOT c."notnull" AS TEXT)
+       CAST(c.dflt_value IS NOT NULL OR c.hidden > 0 OR c.pk > 0 AND upper(c.type) = 'INTEGER' AS TEXT), CAST(NOT c."notnull" AS TEXT),
+       ''
   FROM sqlite_master t, pragma_table_xinfo(t.name) c
  WHERE {?} IN ('', 'main') AND t.type = 'table' AND t.name = {?} COLLATE NOCASE
  ORDER BY c.cid"#;
@@ -25,7 +26,7 @@ SELECT '', g.name, '', t.name, g.sql, '', coalesce((
             WHERE m.type = 'trigger' AND m.tbl_name = t.name COLLATE NOCASE AND m.rowid > g.rowid AND m.name NOT LIKE 'queuebox%'
               AND c.pk = 0 AND instr(g.sql, '."' || c.name || '"')
               AND lower(m.sql) GLOB lower('*after*begin*update*' || t.name || '*set*[^a-z0-9_.]' || c.name || '[]"` =]*')
-       ), ''), ''
+       ), ''), '', ''
   FROM sqlite_master g JOIN sqlite_master t ON t.type = 'table' AND t.name = g.tbl_name COLLATE NOCASE
  WHERE g.type = 'trigger' AND g.name LIKE 'queuebox%'"#;
 
@@ -81,7 +82,7 @@ pub async fn script<Count: Future<Output = Result<u64, Fault>>>(
     };
     let mut statements = vec![
         format!("{TRIAL}\nSAVEPOINT queuebox_trial"),
-        format!("{} VALUES ({})", plan.insert, plan.values("created", "'trial'", "'{}'")),
+        format!("{} VALUES ({})", plan.insert, plan.trial_values("'{}'")),
         "ROLLBACK TO queuebox_trial".to_owned(),
         "RELEASE queuebox_trial".to_owned(),
         format!(

@@ -1,26 +1,34 @@
 //! The script for MySQL and MariaDB. It has no `INSERT … SELECT`, for which MariaDB locks the counter of the outbox.
 
+mod triggers;
+
 use queuebox_core::{Fault, ports::triggers::Trigger};
 
+pub(super) use self::triggers::Conversion;
+use self::triggers::{base_type, key, publish, row, triggers, variables};
 use super::{
     BATCH, Database, Dialect, EMPTY_LINE, TRIAL,
-    catalog::{Column, Id},
+    catalog::Id,
     grants::Rights,
     list, literal,
     plan::{Plan, Target},
     record,
 };
-use crate::{Names, portable::Portable};
+use crate::{
+    Names,
+    portable::{self, Portable},
+};
 
 /// The type has the form that declares a variable. Without `DISTINCT`, MariaDB would read the indexes of all databases.
+/// System versioning adds the end of a row's period to the primary key, although it changes when the row is deleted.
 const COLUMNS: &str = "
 SELECT {readable c.table_schema}, {readable c.table_name}, {readable c.column_name},
        CONCAT({readable c.column_type},
               {readable COALESCE(CONCAT(' CHARACTER SET ', c.character_set_name, ' COLLATE ', c.collation_name), '')}),
-       {readable k.seq_in_index},
+       {readable IF(c.generation_expression = 'ROW END', NULL, k.seq_in_index)},
        {readable IF(c.data_type IN ('enum', 'set'), 0, COALESCE(c.character_maximum_length, 0))},
        {readable (NULLIF(c.column_default, 'NULL') IS NOT NULL OR c.extra LIKE '%auto_increment%' OR c.extra LIKE '%GENERATED%')},
-       {readable (c.is_nullable = 'YES')}
+       {readable (c.is_nullable = 'YES')}, {readable c.generation_expression}
   FROM information_schema.columns c
   LEFT JOIN (SELECT DISTINCT column_name, seq_in_index FROM information_schema.statistics
               WHERE table_schema = COALESCE(NULLIF({?}, ''), DATABASE()) AND table_name = {?} AND index_name = 'PRIMARY') k
@@ -30,7 +38,7 @@ SELECT {readable c.table_schema}, {readable c.table_name}, {readable c.column_na
 
 const TRIGGERS: &str = "
 SELECT {readable event_object_schema}, {readable trigger_name}, {readable event_object_schema}, {readable event_object_table},
-       {readable action_statement}, {readable definer}, {readable ''}, {readable ''}
+       {readable action_statement}, {readable definer}, {readable ''}, {readable ''}, {readable ''}
   FROM information_schema.triggers WHERE trigger_name LIKE 'queuebox%'";
 
 /// A foreign key is named by its columns, because a rebuild of the table can change its own name.
@@ -42,7 +50,12 @@ SELECT {readable 'cascade'}, {readable k.column_name}, {readable IF(r.delete_rul
    AND (r.delete_rule IN ('CASCADE', 'SET NULL') OR r.update_rule IN ('CASCADE', 'SET NULL'))
 UNION ALL
 SELECT {readable 'engine'}, {readable engine}, {readable ''} FROM information_schema.tables
- WHERE table_schema = {?} AND table_name = {?} AND engine NOT IN ('InnoDB', 'ROCKSDB')";
+ WHERE table_schema = {?} AND table_name = {?} AND engine NOT IN ('InnoDB', 'ROCKSDB')
+UNION ALL
+SELECT {readable 'period'}, {readable column_name}, {readable column_name} FROM information_schema.columns
+ WHERE table_schema = {?} AND table_name = {?} AND generation_expression IN ('ROW START', 'ROW END')";
+
+const IS_MARIADB: &str = "SELECT {readable VERSION()} FROM DUAL WHERE VERSION() LIKE '%MariaDB%'";
 
 /// MySQL and MariaDB.
 pub const DIALECT: Dialect = Dialect {
@@ -57,11 +70,6 @@ pub const DIALECT: Dialect = Dialect {
     hint: "write NAME or DATABASE.NAME, and grant SELECT on it to the user in the manifest",
     new_id: "UUID()",
 };
-
-const VARIABLES: &str = "DECLARE old_row, new_row, old_key, new_key LONGTEXT CHARACTER SET utf8mb4;";
-
-/// Lets the application write when a column is gone (1054), or its new type doesn't fit the conversion (the others).
-const HANDLER: &str = "DECLARE CONTINUE HANDLER FOR 1054, 1210, 1292, 1300, 1366, 1977, 3156, 3854, 4035, 4036, 4037, 4038, 4078 BEGIN END;";
 
 /// Types whose values can be too large for a message.
 const LARGE: [&str; 5] = ["mediumblob", "longblob", "mediumtext", "longtext", "json"];
@@ -99,15 +107,17 @@ pub async fn script(store: &impl Portable, names: &Names, trigger: &Trigger) -> 
     }
     let large =
         list(plan.columns.iter().filter(|it| LARGE.contains(&base_type(&it.type_name))), ", ", |it| it.name.clone());
-    if !large.is_empty() {
+    if !large.is_empty() && plan.events.is_none() {
         plan.warn(&format!(
             "a write fails if its message exceeds max_allowed_packet, which these columns allow: {large}"
         ));
     }
+    let is_mariadb = !portable::texts::<_, 1>(store, IS_MARIADB, &[]).await?.is_empty();
+    let triggers = triggers(&target.id, &plan, is_mariadb);
     Ok(format!(
         "{}-- The triggers insert with the rights of the user who runs this, who must not be dropped. TRUNCATE publishes nothing.\n{}{}",
         plan.heading,
-        frame(&source.schema, trigger, creation(&target, &plan)),
+        frame(&source.schema, trigger, creation(&target, &plan, triggers)),
         if trigger.existing_rows { load(&plan, &procedure) } else { String::new() },
     ))
 }
@@ -159,7 +169,7 @@ fn delete_records(target: &Target) -> String {
 }
 
 /// These servers cannot roll back a dropped trigger, so everything that can fail is tried first.
-fn creation(target: &Target, plan: &Plan) -> Vec<String> {
+fn creation(target: &Target, plan: &Plan, triggers: Vec<String>) -> Vec<String> {
     let (table, (records, schema)) = (&plan.table, records(target));
     let record = format!(
         "INSERT INTO {records} (table_schema, name, record) VALUES ({schema}, {}, {})",
@@ -171,7 +181,7 @@ fn creation(target: &Target, plan: &Plan) -> Vec<String> {
     let mut statements = vec![
         create_records(target),
         "START TRANSACTION".to_owned(),
-        format!("{TRIAL}\n{} VALUES ({})", plan.insert, plan.values("created", "'trial'", "'{}'")),
+        format!("{TRIAL}\n{} VALUES ({})", plan.insert, plan.trial_values("'{}'")),
         delete_records(target),
         record.clone(),
         "ROLLBACK".to_owned(),
@@ -194,158 +204,10 @@ SET lock_wait_timeout = COALESCE((SELECT 2 FROM information_schema.triggers
         "SET lock_wait_timeout = 60".to_owned(),
     ];
     statements.extend(drops(target, DIALECT.purposes));
-    statements.extend(triggers(&target.id, plan));
+    statements.extend(triggers);
     statements.extend(["UNLOCK TABLES".to_owned(), "START TRANSACTION".to_owned()]);
     statements.extend([delete_records(target), record, "COMMIT".to_owned()]);
     statements
-}
-
-fn triggers(id: &Id, plan: &Plan) -> [String; 3] {
-    let trigger = |event: &str, read: &str, write: &str| {
-        format!(
-            "CREATE TRIGGER {} AFTER {} ON {} FOR EACH ROW BEGIN
-    {VARIABLES}
-    DECLARE is_unchanged, is_same_row BOOLEAN;
-    BEGIN
-        {HANDLER}
-        {read};
-    END;
-    {write};
-END",
-            object(id, event),
-            event.to_uppercase(),
-            plan.table
-        )
-    };
-    let (read_old, read_new) = (read(plan, "OLD"), read(plan, "NEW"));
-    let created = publish(plan, "created", "new_key", "'null'", "new_row");
-    let updated = publish(plan, "updated", "new_key", "old_row", "new_row");
-    let deleted = publish(plan, "deleted", "old_key", "old_row", "'null'");
-    let read_both = format!(
-        "SET is_unchanged = {};
-        IF is_unchanged IS NOT TRUE THEN
-        SET is_same_row = {};
-        {read_old};
-        {read_new};
-        END IF",
-        list(&plan.columns, " AND ", is_unchanged),
-        list(&plan.identity, " AND ", is_unchanged),
-    );
-    let write_change = format!(
-        "IF is_same_row IS FALSE THEN
-        {deleted};
-        {created};
-    ELSEIF CAST(old_row AS BINARY) <> CAST(new_row AS BINARY) THEN
-        {updated};
-    END IF"
-    );
-    [
-        trigger("insert", &read_new, &created),
-        trigger("update", &read_both, &write_change),
-        trigger("delete", &read_old, &deleted),
-    ]
-}
-
-/// Fills the variables of the record `OLD` or `NEW`. If the whole row fails or gives no JSON, the columns
-/// are read one by one, with the variable of the key as their buffer.
-fn read(plan: &Plan, record: &str) -> String {
-    let side = record.to_lowercase();
-    let each = list(&plan.columns, "", |column| {
-        format!(
-            "\n            SET {side}_key = JSON_MERGE_PRESERVE({side}_row, JSON_OBJECT({})); SET {side}_row = IF(JSON_VALID({side}_key), {side}_key, {side}_row);",
-            member(record, column)
-        )
-    });
-    format!(
-        "SET {side}_row = {row};
-        IF JSON_VALID({side}_row) IS NOT TRUE THEN
-            SET {side}_row = JSON_OBJECT();{each}
-            SET {side}_key = NULL;
-        END IF;
-        SET {side}_key = {key};
-        SET {side}_key = COALESCE({side}_key, {common_key})",
-        row = row(plan, record),
-        key = key(plan, record),
-        common_key = literal(&format!("{}:", plan.key_prefix)),
-    )
-}
-
-/// How a column becomes a value in JSON.
-#[derive(PartialEq, Eq)]
-pub(super) enum Conversion {
-    /// Most numbers and JSON need none, so they are still right after a change to text.
-    None,
-    /// MariaDB would write bits as bytes, a float with fewer digits, and the zeros of `ZEROFILL`, which are not JSON.
-    Number,
-    Timestamp,
-    Text,
-    /// Dates and addresses.
-    Printed,
-    Bytes,
-}
-
-impl Conversion {
-    pub(super) fn of(type_name: &str) -> Self {
-        match base_type(type_name) {
-            _ if type_name.ends_with(" zerofill") => Self::Number,
-            "float" | "bit" | "year" => Self::Number,
-            "json" | "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "double" => Self::None,
-            "timestamp" => Self::Timestamp,
-            _ if type_name.contains(" CHARACTER SET ") => Self::Text,
-            "date" | "datetime" | "time" | "uuid" | "inet4" | "inet6" => Self::Printed,
-            _ => Self::Bytes,
-        }
-    }
-}
-
-fn base_type(type_name: &str) -> &str {
-    type_name.split(['(', ' ']).next().unwrap_or_default()
-}
-
-/// A column as a number, as JSON, or as a text in UTF-8.
-fn value(record: &str, column: &Column) -> String {
-    let name = format!("{record}.{}", DIALECT.quoted(&column.name));
-    let text = match Conversion::of(&column.type_name) {
-        Conversion::None => return name,
-        Conversion::Number => return format!("{name} + 0"),
-        Conversion::Timestamp => {
-            format!("TIMESTAMP'1970-01-01 00:00:00' + INTERVAL IF({name} = 0, 0, UNIX_TIMESTAMP({name})) SECOND")
-        }
-        // MariaDB would embed its JSON texts in the first load, but not in a trigger.
-        Conversion::Text => format!("CONCAT({name}, '')"),
-        Conversion::Printed => name,
-        Conversion::Bytes => format!("HEX({name})"),
-    };
-    format!("CONVERT({text} USING utf8mb4)")
-}
-
-/// Compares bytes, because a collation ignores case. Large values are not converted for that.
-fn is_unchanged(column: &Column) -> String {
-    list(["OLD", "NEW"], " <=> ", |record| match Conversion::of(&column.type_name) {
-        Conversion::Text | Conversion::Bytes => format!("CAST({record}.{} AS BINARY)", DIALECT.quoted(&column.name)),
-        _ => format!("CAST({} AS BINARY)", value(record, column)),
-    })
-}
-
-fn member(record: &str, column: &Column) -> String {
-    format!("{}, {}", literal(&column.name), value(record, column))
-}
-
-fn row(plan: &Plan, record: &str) -> String {
-    format!("JSON_OBJECT({})", list(&plan.columns, ", ", |column| member(record, column)))
-}
-
-/// `CONCAT_WS` skips NULL.
-fn key(plan: &Plan, record: &str) -> String {
-    format!("CONCAT_WS('', {})", plan.key_parts(|column| value(record, column)).join(", "))
-}
-
-fn publish(plan: &Plan, event: &str, key: &str, old: &str, new: &str) -> String {
-    let max = plan.key_max;
-    let key =
-        format!("IF(CHAR_LENGTH({key}) > {max}, CONCAT(LEFT({key}, {max} - 32), LEFT(SHA2({key}, 256), 32)), {key})");
-    let payload = format!(r#"CONCAT('{{"old":', {old}, ',"new":', {new}, '}}')"#);
-    format!("{} VALUES ({})", plan.insert, plan.values(event, &key, &payload))
 }
 
 /// The server copies the keys when it opens the cursor. The errors 1205 and 1213 end a wait for a lock.
@@ -365,7 +227,7 @@ SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
 DROP PROCEDURE IF EXISTS {procedure};
 DELIMITER ;;
 CREATE PROCEDURE {procedure}() SQL SECURITY INVOKER BEGIN
-    {VARIABLES}
+    {variables_of_rows}
     {declarations}
     DECLARE done, is_missing, is_locked BIGINT DEFAULT 0;
     DECLARE all_keys CURSOR FOR SELECT {keys} FROM {table} t;
@@ -397,9 +259,10 @@ END;;
 DELIMITER ;
 CALL {procedure}();
 DROP PROCEDURE {procedure};",
+        variables_of_rows = variables(plan),
         declarations = list(parts(), " ", |(place, column)| format!("DECLARE wanted_{place} {};", column.type_name)),
         keys = list(parts(), ", ", |(_, column)| format!("t.{}", DIALECT.quoted(&column.name))),
         variables = list(parts(), ", ", |(place, _)| format!("wanted_{place}")),
-        created = publish(plan, "created", "new_key", "'null'", "new_row"),
+        created = publish(plan, "created", "new_key", None, Some("new_row")),
     )
 }
