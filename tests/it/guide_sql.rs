@@ -229,19 +229,20 @@ async fn publishing_as_documented() {
     shop.world.finish().await;
 }
 
-/// The page's table, mapping, commands and insert, with an HTTP receiver and a role that owns nothing.
+/// Debezium's table with the mapping and commands of the reference, an HTTP receiver, and a role that owns nothing.
 #[tokio::test]
 async fn a_table_of_debezium_is_taken_over_as_documented() {
     let shop = Managed::with_login("relay").await;
-    let page = shop.page("replace-debezium.md");
+    let page = shop.page("own-tables.md");
     let shop = shop.with_relay_of(&page, "receiver");
-    let [table, insert] = sql(&page);
-    let role = inline_sql(&page, "CREATE ROLE").replace('…', "PASSWORD");
-    shop.run("admin", &format!("{role} {table} {}", insert.repeat(50))).await;
+    let [table, transaction, _] = sql(&read_page("replace-debezium.md"));
+    let insert = format!("{};", transaction.split(';').nth(1).unwrap());
+    shop.create_role("relay").await;
+    shop.run("admin", &format!("{table} {}", insert.repeat(50))).await;
     shop.run("admin", &inline_sql(&page, "GRANT SELECT")).await;
     shop.run("admin", &shop.printed(&page, "queuebox takeover").await).await;
-    let findings = shop.printed(&page, "queuebox doctor").await;
-    assert!(findings.contains("all polls use an index"), "{findings}");
+    let findings = shop.world.printed(&["doctor"]).await;
+    assert!(findings.contains("all polls use an index") && !findings.contains("deleted rows"), "{findings}");
 
     let world = shop.world;
     world.start().await;
@@ -252,7 +253,6 @@ async fn a_table_of_debezium_is_taken_over_as_documented() {
     assert_eq!((requests[0].header("x-topic"), requests[0].header("x-message-key")), ("OrderCreated", "7"));
     assert_eq!(requests[0].json(), json!({ "order": 7 }));
     assert_eq!(requests[0].header("id"), requests[0].header("x-message-id"));
-    assert!(page.contains("remove-after-insert"), "the page warns of rows that are deleted at once");
     world.finish().await;
 }
 
@@ -262,7 +262,7 @@ async fn takeover_names_the_rights_that_it_needs_in_another_schema_on_postgres()
     let shop = Managed::with_login("relay").await.change(|world| world.relay(json!({ "database": database })));
     shop.create_role("relay").await;
     shop.run("admin", "CREATE SCHEMA cap CREATE TABLE published (topic text, payload text)").await;
-    let takeover = ["takeover", "--sent", "none", "--any-order"];
+    let takeover = ["takeover", "--sent", "none", "--any-order", "--rows-stay"];
     let (is_ok, _, refusal) = shop.world.command(&takeover).await;
     assert!(!is_ok && refusal.contains("as its owner: "), "{refusal}");
     shop.run("admin", refusal.split_once("as its owner: ").unwrap().1).await;

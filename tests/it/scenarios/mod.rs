@@ -67,6 +67,8 @@ mod database_faults;
 #[cfg(feature = "all")]
 mod database_layouts;
 #[cfg(feature = "all")]
+mod debezium;
+#[cfg(feature = "all")]
 mod defaults;
 #[cfg(feature = "all")]
 mod demo;
