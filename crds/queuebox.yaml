@@ -6154,7 +6154,7 @@ spec:
               onDeadLetter:
                 description: |-
                   What later messages of a dead letter's key do. ReleaseKey: they are delivered. HoldKey: they wait until it is
-                  replayed or discarded. Default ReleaseKey.
+                  replayed or discarded. Default: HoldKey for the changes of a table that triggers publish, otherwise ReleaseKey.
                 enum:
                 - ReleaseKey
                 - HoldKey
