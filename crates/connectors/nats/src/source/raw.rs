@@ -79,8 +79,7 @@ fn without_line_end(line: &[u8]) -> &[u8] {
 /// Joins the start of a value and its further lines, or says what is wrong with them.
 fn parse_value(start: &[u8], folded: &[u8]) -> Result<String, &'static str> {
     let (Ok(start), Ok(folded)) = (str::from_utf8(start), str::from_utf8(folded)) else { return Err("is not UTF-8") };
-    let value = [start.trim_start(), folded].concat().trim_end().to_owned();
-    if value.contains('\r') { Err("contains a carriage return") } else { Ok(value) }
+    Ok([start.trim_start(), folded].concat().trim_end().replace('\r', " "))
 }
 
 /// Whether `subject` matches `filter`, which may have the wildcards `*` and `>`.
