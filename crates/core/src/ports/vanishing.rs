@@ -3,9 +3,11 @@
 
 use super::schema::{Hazard, HazardKind};
 
-/// What to do about such an application, on a database for which `queuebox trigger --events` works.
-pub const COPY_INSTEAD: &str = "remove outboxTableName and columnMapping from the Relay, run `queuebox migrate`, and let \
-                                `queuebox trigger TABLE --events` print a trigger that copies each insert";
+/// What to do about such an application, on a database for which `queuebox trigger --events` works. In the same schema,
+/// QueueBox's own tables would meet what a takeover has left, or a table that is called `outbox`.
+pub const COPY_INSTEAD: &str = "in the Relay's database, name a new schema (on MySQL a new database) and remove \
+                                outboxTableName, columnMapping and headerColumns; run `queuebox migrate`; and let \
+                                `queuebox trigger SCHEMA.TABLE --events` print a trigger that copies each insert";
 
 /// The counters of an outbox in which no row has one of the newest numbers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -28,9 +28,6 @@ pub(super) async fn demand_staying_rows<P: Portable>(store: &P, names: &Names, r
         return Ok(());
     };
     let way_out = match P::DIALECT {
-        Dialect::Postgres | Dialect::Mysql if names.outbox() == "outbox" => {
-            format!("give QueueBox a schema or database of its own, {}", COPY_INSTEAD.replace("TABLE", "SCHEMA.outbox"))
-        }
         Dialect::Postgres | Dialect::Mysql => COPY_INSTEAD.replace("TABLE", names.outbox()),
         Dialect::Sqlite | Dialect::SqlServer => "change it to leave its rows".to_owned(),
     };
