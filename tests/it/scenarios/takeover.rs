@@ -375,8 +375,7 @@ async fn a_column_that_own_inserts_cannot_fill_stops_the_start(kind: Kind) {
     let database =
         json!({ "migrate": "Manual", "outboxTableName": "events", "columnMapping": { "outbox": { "key": "owner" } } });
     let world = World::on(kind).await.relay(json!({ "database": database }));
-    let table =
-        "CREATE TABLE events (topic VARCHAR(255), payload TEXT, owner VARCHAR(255) NOT NULL, tenant INT NOT NULL)";
+    let table = "CREATE TABLE events (topic VARCHAR(255), payload TEXT, owner VARCHAR(255) NOT NULL DEFAULT 'all', tenant INT NOT NULL)";
     world.db.execute(table).await;
     let takeover = ["takeover", "--sent", "all", "--rows-stay"];
     let script = world.printed(&takeover).await;
@@ -396,5 +395,5 @@ async fn a_column_that_own_inserts_cannot_fill_stops_the_start(kind: Kind) {
     world.start().await.process.terminate(PATIENCE).await;
     let world =
         world.source("pay", json!({ "topic": "paid", "idempotencyKeyPath": "$.id", "http": { "path": "/pay" } }));
-    is_refused(&world, "owner, tenant").await;
+    is_refused(&world, "tenant, owner").await;
 }

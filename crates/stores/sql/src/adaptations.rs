@@ -72,7 +72,7 @@ pub struct Adaptations {
 
 impl Adaptations {
     /// `capacity` looks for a column of `outbox` or `inbox` by QueueBox's name for it.
-    pub fn of(names: &Names, required: RequiredColumns, capacity: impl Fn(&str, &str) -> Option<Capacity>) -> Self {
+    pub fn of(names: &Names, mut required: RequiredColumns, capacity: impl Fn(&str, &str) -> Option<Capacity>) -> Self {
         let (mut shortcomings, mut problems) = (Vec::new(), Vec::new());
         for table in ["outbox", "inbox"] {
             let mut refuse = |column, is: &str, needed: &str| {
@@ -108,6 +108,9 @@ impl Adaptations {
             Some(unusable(names, "outbox", column, &is, &needed))
         };
         let forwarding_problems = FORWARDED.into_iter().filter_map(too_short).collect();
+        if capacity("outbox", "key").is_some_and(|key| !key.is_nullable) {
+            required.add_key(names);
+        }
         let error_max = |table| capacity(table, "last_error")?.length;
         let is_due_nullable = capacity("outbox", "scheduled_at").is_some_and(|due| due.is_nullable);
         let headers_max = capacity("outbox", "headers").and_then(|headers| headers.length);

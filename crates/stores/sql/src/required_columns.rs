@@ -41,6 +41,14 @@ impl RequiredColumns {
         Self { refusing_forwards, refusing_copies }
     }
 
+    /// Adds the key, for which a default doesn't help: a received message without one is inserted with NULL.
+    pub(crate) fn add_key(&mut self, names: &Names) {
+        let key = names.outbox_column("key");
+        if !self.refusing_forwards.iter().any(|it| it.eq_ignore_ascii_case(key)) {
+            self.refusing_forwards.push(key.to_owned());
+        }
+    }
+
     /// Leaves out a column that is about to get a default.
     pub fn forget(&mut self, name: &str) {
         self.refusing_forwards.retain(|it| it != name);
@@ -56,8 +64,7 @@ impl RequiredColumns {
         };
         (!columns.is_empty()).then(|| {
             format!(
-                "the outbox would refuse {rows}, which have no value for its NOT NULL columns {}; allow NULL in them, or \
-                 set a default",
+                "the outbox would refuse {rows}, which have no value for its NOT NULL columns {}; allow NULL in them",
                 columns.join(", ")
             )
         })
