@@ -19,6 +19,13 @@ async fn migrations_are_reported_with_their_repair(shop: Shop) {
             (rename, "Outdated", "status was renamed"),
             ("ALTER TABLE orders DISABLE TRIGGER USER", "Broken", "disabled"),
             ("ALTER TABLE orders ALTER total TYPE text", "Outdated", "from int4 to text"),
+            ("ALTER TABLE orders DROP total, ADD total text DEFAULT 'x'", "Broken", "total was replaced"),
+            (
+                "ALTER TABLE orders ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+                 CREATE TRIGGER own BEFORE UPDATE ON orders FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()",
+                "Broken",
+                "the trigger own changes rows",
+            ),
             ("CREATE TABLE archive () INHERITS (orders)", "Broken", "archive inherits"),
             ("DROP FUNCTION queuebox_orders_75ef4524_publish CASCADE", "Broken", "its triggers are gone"),
             ("DROP SEQUENCE queuebox_orders_75ef4524_lastval", "Broken", "sequence"),

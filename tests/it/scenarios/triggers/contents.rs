@@ -161,11 +161,19 @@ async fn rows_swap_their_keys_on_postgres() {
     let shop = Shop::on(Kind::Postgres).await;
     let (db, mut copy) = (&shop.world.db, Replica::default());
     shop.world.migrate().await;
-    db.execute("CREATE EXTENSION citext; CREATE TABLE stock (id citext PRIMARY KEY DEFERRABLE, n int)").await;
-    shop.trigger(&["stock", "--columns", "n"]).await;
+    db.execute(
+        "CREATE EXTENSION citext; CREATE TABLE stock (id citext PRIMARY KEY DEFERRABLE INITIALLY DEFERRED, n int)",
+    )
+    .await;
+    assert!(shop.refusal("trigger stock --columns n").await.contains("DEFERRABLE"));
+    shop.trigger(&["stock", "--columns", "n", "--accept-gaps"]).await;
     db.execute("INSERT INTO stock VALUES ('a', 1), ('b', 2)").await;
-    for statement in ["UPDATE stock SET id = translate(id, 'ab', 'ba')", "UPDATE stock SET id = upper(id)"] {
-        db.execute(statement).await;
+    for statement in [
+        "UPDATE stock SET id = translate(id, 'ab', 'ba')",
+        "UPDATE stock SET id = upper(id)",
+        "BEGIN; INSERT INTO stock VALUES ('A', 3); DELETE FROM stock WHERE n = 2; COMMIT",
+    ] {
+        shop.run(statement).await.unwrap();
         copy.apply(&shop).await;
         assert_eq!(copy.0, stored(&shop, &[("id", "id"), ("n", "n")]).await, "{statement}");
     }

@@ -81,11 +81,12 @@ async fn other_columns_are_mapped(shop: Shop) {
     world.migrate().await;
     let (bytes, value) = if db.kind == Kind::Mysql { ("BLOB", "x'ff00'") } else { ("bytea", r"'\xff00'") };
     db.execute(&format!("CREATE TABLE events (kind TEXT, owner INT, body {bytes}, mime TEXT, tenant TEXT)")).await;
-    let map = "--map=topic=kind,key=owner,payload=body,contentType=mime";
+    let map = "--map=topic=kind,key=owner,payload=body,contentType=mime,aggregateType=";
     for (options, reason) in [
         ("--map=key=owner", "--map topic=COLUMN"),
         ("--map=topic=kind,payload=body", "--map key=COLUMN"),
-        ("--map=topic=kind,key=body,payload=body", "holds bytes"),
+        ("--map=topic=kind,payload=body,key=", "--map aggregateType=COLUMN"),
+        ("--map=topic=kind,key=body,payload=body,aggregateType=", "holds bytes"),
         ("--map=topic=kind,topic=kind", "twice"),
         ("--map=subject=kind", "unknown field"),
         (&format!("{map} --header-columns=a=absent"), "no column \"absent\""),
@@ -141,7 +142,10 @@ async fn a_takeover_notices_deleted_rows(mut shop: Shop) {
     db.execute(TABLE).await;
     for sent in ["all", "none"] {
         let refusal = shop.refusal(&format!("takeover --sent {sent}")).await;
-        assert!(refusal.contains("is empty") && refusal.contains("queuebox trigger outboxevent --events"), "{refusal}");
+        assert!(
+            refusal.contains("is empty") && refusal.contains("queuebox trigger SCHEMA.outboxevent --events"),
+            "{refusal}"
+        );
     }
     shop.run(&world.printed(&["takeover", "--sent", "all", "--rows-stay"]).await).await.unwrap();
     let worker = world.start().await;
@@ -157,6 +161,28 @@ async fn a_takeover_notices_deleted_rows(mut shop: Shop) {
     assert!(world.command(&["doctor"]).await.1.contains("deleted rows"));
     db.execute(&insert("stays", "'1'")).await;
     testkit::eventually("the report ends", PATIENCE, || async { (!reported().await).then_some(()) }).await;
+    worker.process.terminate(PATIENCE).await;
+    follow_the_advice(shop).await;
+}
+
+async fn follow_the_advice(mut shop: Shop) {
+    let mut database = json!({ "outboxTableName": null, "columnMapping": null });
+    let table = if shop.mysql.is_some() {
+        let new = shop.twin().await;
+        shop.world = shop.world.env("DATABASE_URL", &new.world.db.address);
+        format!("{}.outboxevent", shop.database())
+    } else {
+        database["postgres"] = json!({ "schema": "queuebox" });
+        "public.outboxevent".to_owned()
+    };
+    shop.world = shop.world.relay(json!({ "database": database }));
+    shop.world.migrate().await;
+    shop.trigger(&[&table, "--events"]).await;
+    shop.world.start().await;
+    publish_and_delete(&shop.world.db, "copied", "'1'").await;
+    let has_arrived =
+        || async { shop.world.receiver.requests().iter().any(|it| it.header("id") == "copied").then_some(()) };
+    testkit::eventually("the copy arrives", PATIENCE, has_arrived).await;
     shop.world.finish().await;
 }
 

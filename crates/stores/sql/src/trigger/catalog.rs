@@ -88,7 +88,8 @@ pub(super) struct Installed {
     pub defect: String,
     /// The same for what only harms the application.
     pub drawback: String,
-    /// For each recorded column, the name under which the trigger finds it by its number, on PostgreSQL.
+    /// For each recorded column, the name under which the trigger finds it by its number. Empty if the trigger
+    /// has no numbers that it can trust, as on other databases than PostgreSQL.
     pub numbered_columns: Vec<Option<String>>,
 }
 

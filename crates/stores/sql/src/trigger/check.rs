@@ -228,6 +228,8 @@ fn column_problems(dialect: &Dialect, table: &Table, record: &Record, triggers: 
             // SQLite renames a column in the triggers too.
             Database::Sqlite => !triggers.is_empty() && !is_read(dialect, triggers, name),
         };
+        let mut numbered = triggers.iter().filter_map(|it| it.numbered_columns.get(place));
+        let is_replaced = numbered.any(|now| now.as_ref() != Some(name));
         let spoils_values = |new: &str| match dialect.database {
             Database::Mysql => mysql::Conversion::of(old) != mysql::Conversion::of(new),
             _ => record.events.is_some() && events::is_binary(dialect, old) != events::is_binary(dialect, new),
@@ -238,6 +240,9 @@ fn column_problems(dialect: &Dialect, table: &Table, record: &Record, triggers: 
                 format!("the column {name} was renamed, and messages keep that name (add the new one to {option})"),
             ),
             None => (Broken, format!("the column {name} is gone (if it was renamed, add the new name to {option})")),
+            Some(_) if record.events.is_none() && is_replaced => {
+                (Broken, format!("the column {name} was replaced by another, whose values were not published"))
+            }
             Some((new, _)) if spoils_values(new) => {
                 (Broken, format!("the column {name} has changed from {old} to {new}, so its values may be wrong"))
             }

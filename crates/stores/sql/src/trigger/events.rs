@@ -72,7 +72,16 @@ impl Events {
         if let Some((field, column)) =
             fields.iter().find(|(field, column)| **field != "payload" && is_binary(dialect, &column.type_name))
         {
-            return Err(refusal(format!("column {:?} holds bytes, and the {field} must be a text", column.name)));
+            return Err(refusal(format!(
+                "column {:?} holds bytes, and the {field} must be a text; add a generated column with its text, and map that",
+                column.name
+            )));
+        }
+        if let Some(column) = fields.get("payload").filter(|column| column.type_name == "oid") {
+            return Err(refusal(format!(
+                "column {:?} holds only the number of a large object, not the payload",
+                column.name
+            )));
         }
         let mut recorded = asked.clone();
         recorded.fields.extend(fields.iter().map(|(field, column)| ((*field).to_owned(), column.name.clone())));
@@ -141,15 +150,18 @@ fn find_fields(
     for (field, default) in FIELDS {
         let name = asked.get(field).map_or(default, String::as_str);
         let is_optional = match (field, asked.contains_key(field)) {
-            ("topic" | "payload", _) | ("key", false) => false,
+            ("topic" | "payload", _) | ("key" | "aggregateType", false) => false,
             (_, true) => name.is_empty(),
             (_, false) => true,
         };
+        let or_none = if matches!(field, "topic" | "payload") { "" } else { ", or leave out COLUMN for none" };
         match source.column(dialect, name) {
             Ok(column) => drop(found.insert(field, column.clone())),
             Err(_) if is_optional => {}
             Err(fault) => {
-                return Err(fault.reworded(|text| format!("{text}. Name its {field} with --map {field}=COLUMN")));
+                return Err(
+                    fault.reworded(|text| format!("{text}. Name its {field} with --map {field}=COLUMN{or_none}"))
+                );
             }
         }
     }

@@ -31,7 +31,7 @@ pub(super) async fn read(
             });
         let text = match kind.as_str() {
             _ if !is_affected => continue,
-            "cascade" | "replace" if record.events.is_some() => continue,
+            "cascade" | "replace" | "deferrable" | "policy" if record.events.is_some() => continue,
             "cascade" => format!("the foreign key on {name} cascades, and those changes publish nothing"),
             "engine" => format!("the engine {name} has no transactions, so rows and messages can differ"),
             "child" => format!("the table {name} inherits from it, and changes of those rows publish nothing"),
@@ -40,6 +40,15 @@ pub(super) async fn read(
             "replace" => {
                 "rows that ON CONFLICT REPLACE deletes publish nothing without PRAGMA recursive_triggers".to_owned()
             }
+            "deferrable" => {
+                "the primary key is DEFERRABLE, so the messages of two transactions that have the same key \
+                             at once can arrive in the wrong order"
+                    .to_owned()
+            }
+            "policy" => format!(
+                "row-level security is forced, so if the trigger {name} changes rows of this table, an older state can be \
+                 published last"
+            ),
             "virtual" => format!("triggers see the virtual column {name} as NULL (leave it out, or make it STORED)"),
             "period" => format!("triggers see wrong values in {name}, a column of system versioning (leave it out)"),
             _ => continue,

@@ -2,7 +2,10 @@
 
 use queuebox_core::{
     Fault,
-    ports::triggers::{Search, Trigger},
+    ports::{
+        triggers::{Search, Trigger},
+        vanishing::COPY_INSTEAD,
+    },
 };
 
 use super::{
@@ -64,9 +67,8 @@ impl Target {
         }
         let own = [catalog.outbox.name.as_str(), "queuebox_worker", "queuebox_lane", record::TABLE];
         if source.schema == catalog.outbox.schema && own.contains(&source.name.as_str()) {
-            let hint =
-                "; for --events, remove outboxTableName and columnMapping from the Relay, or give it another schema";
-            let hint = if trigger.events.is_some() { hint } else { "" };
+            let hint = format!("; {COPY_INSTEAD}");
+            let hint = if trigger.events.is_some() { hint.as_str() } else { "" };
             return Err(refusal(format!(
                 "table {label:?} is QueueBox's own, so each message would cause another{hint}"
             )));
@@ -147,7 +149,7 @@ impl Plan {
         if !gaps.is_empty() && !trigger.accepts_gaps {
             let texts = list(gaps.values(), "; ", |gap| gap.text.clone());
             return Err(refusal(format!(
-                "table {:?}: {texts}. If your receivers can do without those changes, add --accept-gaps",
+                "table {:?}: {texts}. If your receivers can live with that, add --accept-gaps",
                 trigger.table
             )));
         }

@@ -101,8 +101,8 @@ fn changes(plan: &Plan, operators: &[[String; 2]]) -> String {
     END IF;
     IF NOT is_same_row AND TG_OP <> 'INSERT' THEN
         {deleted};
-        -- A row that this statement has created before may have this key.
-        IF current_setting('queuebox.created', true) = statement_timestamp()::text AND NOT row_security_active(TG_RELID) THEN
+        -- A row that this transaction has created before may have this key.
+        IF current_setting('queuebox.created', true) = 'on' AND NOT row_security_active(TG_RELID) THEN
             {look_up_old}
             IF ARRAY[{stored_identity}] = ARRAY[{old_identity}] THEN
                 {created_again};
@@ -111,7 +111,7 @@ fn changes(plan: &Plan, operators: &[[String; 2]]) -> String {
     END IF;
     IF NOT is_same_row AND TG_OP <> 'DELETE' THEN
         {created};
-        PERFORM set_config('queuebox.created', statement_timestamp()::text, true);
+        PERFORM set_config('queuebox.created', 'on', true);
     END IF;
     -- The row has been changed again, or only locked.
     IF TG_OP <> 'DELETE' AND new.xmax <> 0 AND NOT row_security_active(TG_RELID) THEN

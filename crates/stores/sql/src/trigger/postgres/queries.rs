@@ -55,7 +55,8 @@ SELECT {readable home.nspname}, {readable p.proname}, {readable n.nspname}, {rea
        {readable (SELECT json_agg(a.attname ORDER BY n.place)
                     FROM unnest(string_to_array(encode(g.tgargs, 'escape'), concat(chr(92), '000'))) WITH ORDINALITY AS n(number, place)
                     LEFT JOIN pg_attribute a
-                      ON a.attrelid = c.oid AND a.attnum::text = n.number AND NOT a.attisdropped AND p.oid > c.oid)}
+                      ON a.attrelid = c.oid AND a.attnum::text = n.number AND NOT a.attisdropped
+                   WHERE p.oid > c.oid)}
   FROM pg_trigger g
   JOIN pg_proc p ON p.oid = g.tgfoid
   JOIN pg_namespace home ON home.oid = p.pronamespace
@@ -71,6 +72,9 @@ SELECT {readable gap.kind}, {readable gap.name}, {readable (CASE gap.kind WHEN '
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
        SELECT 'child', (SELECT relname::text FROM pg_class WHERE oid = inhrelid) FROM pg_inherits WHERE inhparent = c.oid AND c.relkind = 'r'
        UNION ALL SELECT 'subscription', '' FROM pg_subscription_rel WHERE srrelid = c.oid
+       UNION ALL SELECT 'deferrable', '' FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND condeferrable
+       UNION ALL SELECT 'policy', tgname::text FROM pg_trigger
+        WHERE tgrelid = c.oid AND NOT tgisinternal AND NOT starts_with(tgname, '_queuebox_') AND c.relrowsecurity AND c.relforcerowsecurity
        UNION ALL SELECT 'virtual', attname::text FROM pg_attribute WHERE attrelid = c.oid AND attgenerated = 'v'
        UNION ALL SELECT 'replica', CASE setrole WHEN 0 THEN 'the database' ELSE setrole::regrole::text END FROM pg_db_role_setting
         WHERE 'session_replication_role=replica' = ANY (setconfig)
