@@ -172,6 +172,7 @@ async fn follow_the_advice(mut shop: Shop) {
         shop.world = shop.world.env("DATABASE_URL", &new.world.db.address);
         format!("{}.outboxevent", shop.database())
     } else {
+        shop.world.db.execute("CREATE SCHEMA queuebox").await;
         database["postgres"] = json!({ "schema": "queuebox" });
         "public.outboxevent".to_owned()
     };
