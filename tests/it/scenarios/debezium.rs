@@ -164,6 +164,10 @@ async fn consumers_see_the_same_records(format: &str, forms: &[&str]) {
     let debezium = start_debezium(home.path(), &server, db, &broker, format).await;
 
     let switch = async {
+        // Debezium's producer can reorder its first records of a partition, so those must come before the trigger.
+        for _ in 0..3 {
+            wait_for_debezium(db).await;
+        }
         world.start().await;
         world.printed(&["pause", "receiver"]).await;
         world.psql(&world.printed(&["trigger", "outboxevent", "--events"]).await).await.unwrap();
@@ -178,19 +182,24 @@ async fn consumers_see_the_same_records(format: &str, forms: &[&str]) {
     let (ids, ()) = tokio::join!(application(db, &is_stopped), switch);
     world.printed(&["wait"]).await;
 
-    let records = records(&broker);
+    let (records, copied) = (records(&broker), usize::try_from(db.count("SELECT count(*) FROM outbox").await).unwrap());
+    // Debezium alone sends the events from before the trigger, so their order among each other is not judged.
+    let before_trigger = ids.len() - copied;
     let (mut first, mut last_of_key) = (BTreeMap::new(), BTreeMap::new());
     for record in &records {
         let n = ids.iter().position(|id| record.headers.iter().any(|(_, value)| value.contains(id))).unwrap();
         if let Some(of_debezium) = first.get(&n) {
             assert_eq!(&record, of_debezium);
         } else {
-            assert!(last_of_key.insert((&record.topic, &record.key), n) < Some(n), "{record:?} was overtaken");
+            let place = (n + 1).saturating_sub(before_trigger);
+            assert!(
+                last_of_key.insert((&record.topic, &record.key), place) <= Some(place),
+                "{n} of {record:?} was overtaken"
+            );
             first.insert(n, record);
         }
     }
-    let (copied, repeated) =
-        (usize::try_from(db.count("SELECT count(*) FROM outbox").await).unwrap(), records.len() - ids.len());
+    let repeated = records.len() - ids.len();
     assert_eq!((first.len(), last_of_key.len()), (ids.len(), 14));
     assert!(100 <= repeated && repeated < copied && copied < ids.len(), "{repeated} of {copied} of {}", ids.len());
     world.finish().await;
