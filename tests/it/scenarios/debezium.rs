@@ -25,6 +25,7 @@ const PARTITIONS: i32 = 3;
 /// Java starts slowly next to other tests.
 const START: Duration = Duration::from_secs(150);
 
+/// With several requests in flight, its producer can reorder the first records of a new partition.
 const SETTINGS: &str = "
 debezium.source.connector.class=io.debezium.connector.postgresql.PostgresConnector
 debezium.source.plugin.name=pgoutput
@@ -40,6 +41,7 @@ debezium.transforms=outbox
 debezium.transforms.outbox.type=io.debezium.transforms.outbox.EventRouter
 debezium.format.header.schemas.enable=false
 debezium.sink.type=kafka
+debezium.sink.kafka.producer.max.in.flight.requests.per.connection=1
 debezium.sink.kafka.producer.key.serializer=org.apache.kafka.common.serialization.StringSerializer
 debezium.sink.kafka.producer.value.serializer=org.apache.kafka.common.serialization.StringSerializer
 quarkus.http.host=127.0.0.1
@@ -164,10 +166,6 @@ async fn consumers_see_the_same_records(format: &str, forms: &[&str]) {
     let debezium = start_debezium(home.path(), &server, db, &broker, format).await;
 
     let switch = async {
-        // Debezium's producer can reorder its first records of a partition, so those must come before the trigger.
-        for _ in 0..3 {
-            wait_for_debezium(db).await;
-        }
         world.start().await;
         world.printed(&["pause", "receiver"]).await;
         world.psql(&world.printed(&["trigger", "outboxevent", "--events"]).await).await.unwrap();
@@ -182,24 +180,19 @@ async fn consumers_see_the_same_records(format: &str, forms: &[&str]) {
     let (ids, ()) = tokio::join!(application(db, &is_stopped), switch);
     world.printed(&["wait"]).await;
 
-    let (records, copied) = (records(&broker), usize::try_from(db.count("SELECT count(*) FROM outbox").await).unwrap());
-    // Debezium alone sends the events from before the trigger, so their order among each other is not judged.
-    let before_trigger = ids.len() - copied;
+    let records = records(&broker);
     let (mut first, mut last_of_key) = (BTreeMap::new(), BTreeMap::new());
     for record in &records {
         let n = ids.iter().position(|id| record.headers.iter().any(|(_, value)| value.contains(id))).unwrap();
         if let Some(of_debezium) = first.get(&n) {
             assert_eq!(&record, of_debezium);
         } else {
-            let place = (n + 1).saturating_sub(before_trigger);
-            assert!(
-                last_of_key.insert((&record.topic, &record.key), place) <= Some(place),
-                "{n} of {record:?} was overtaken"
-            );
+            assert!(last_of_key.insert((&record.topic, &record.key), n) < Some(n), "{record:?} was overtaken");
             first.insert(n, record);
         }
     }
-    let repeated = records.len() - ids.len();
+    let (copied, repeated) =
+        (usize::try_from(db.count("SELECT count(*) FROM outbox").await).unwrap(), records.len() - ids.len());
     assert_eq!((first.len(), last_of_key.len()), (ids.len(), 14));
     assert!(100 <= repeated && repeated < copied && copied < ids.len(), "{repeated} of {copied} of {}", ids.len());
     world.finish().await;
