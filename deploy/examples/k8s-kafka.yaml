@@ -29,9 +29,6 @@ spec:
       mechanism: SCRAM-SHA-512
       username: queuebox
       passwordFrom: {secretKeyRef: {name: kafka, key: password}}
-  # Sends the waiting messages of a key together, which is much faster. Remove it if the topic is compacted:
-  # after a time-out, an old record can arrive behind newer ones, and compaction would keep the old value.
-  batch: {}
 ---
 apiVersion: queuebox.io/v1alpha1
 kind: Source

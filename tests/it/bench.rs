@@ -161,13 +161,12 @@ async fn bench_measures_each_shape_of_neighbours_at_two_sizes() {
 }
 
 #[tokio::test]
-async fn bench_measures_kafka_without_and_with_batches() {
+async fn bench_measures_kafka_with_many_and_few_keys() {
     let url = testkit::postgres().await.url();
     let words = "bench --suite kafka-keys --messages 60 --messages-few 16 --keys 20 --output json --database-url";
     let (status, stdout, stderr) = Process::queuebox(words.split(' ').chain([&*url])).run(PATIENCE * 3).await;
     assert!(status.success(), "{stderr}");
     let report: Value = serde_json::from_str(&stdout).unwrap();
     let names: Vec<_> = report["suites"].as_array().unwrap().iter().map(|it| it["suite"].as_str().unwrap()).collect();
-    let both = |case| [format!("kafka-{case}"), format!("kafka-batch-{case}")];
-    assert_eq!(names, ["keys-20", "keys-10", "keys-1", "steady"].map(both).concat());
+    assert_eq!(names, ["keys-20", "keys-60", "keys-10", "keys-1", "steady"].map(|case| format!("kafka-{case}")));
 }

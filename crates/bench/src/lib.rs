@@ -63,6 +63,8 @@ pub struct Options {
     pub groups: u64,
     /// The program `queuebox`, for suites whose worker is a process of its own.
     pub program: std::path::PathBuf,
+    /// Partitions of the topics in `kafka-keys`.
+    pub kafka_partitions: i32,
     /// The directory of Debezium Server, which then takes part in `kafka-keys`.
     pub debezium: Option<std::path::PathBuf>,
     /// Servers that are there already.
@@ -88,6 +90,7 @@ impl Default for Options {
             workers: 1,
             groups: 100,
             program: "queuebox".into(),
+            kafka_partitions: 6,
             debezium: None,
             given: Given::default(),
             others: Vec::new(),

@@ -103,6 +103,10 @@ pub struct Options {
     #[arg(long, value_name = "NAME=COMMAND")]
     compare: Vec<OtherRelay>,
 
+    /// Partitions of the topics in `kafka-keys`.
+    #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(i32).range(1..=1_000))]
+    kafka_partitions: i32,
+
     /// Measure Debezium Server too in `kafka-keys`. Name the directory that has its run.sh.
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "database_url")]
     debezium: Option<std::path::PathBuf>,
@@ -142,6 +146,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         workers: options.workers,
         groups: options.groups,
         program: options.program.map_or_else(std::env::current_exe, Ok)?,
+        kafka_partitions: options.kafka_partitions,
         debezium: options.debezium,
         given: Given {
             database_url: options.database_url,

@@ -331,9 +331,20 @@ pub struct BatchSettings {
     pub format: BatchFormat,
     /// What an element is.
     pub element: BatchElement,
-    /// A request has the messages of one key, and each keeps its own form. They go to
-    /// [`Destination::publish_run`](crate::ports::Destination::publish_run).
-    pub is_per_key: bool,
+    /// Which messages share a request.
+    pub scope: BatchScope,
+}
+
+/// Which messages share a request, and how they are handed to the [`Destination`](crate::ports::Destination).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum BatchScope {
+    /// Those of any keys. They go to `publish_batch`, and succeed or fail together.
+    #[default]
+    Destination,
+    /// Those of one key. They go to `publish_runs`.
+    Key,
+    /// Those of all keys that go to the same partitions. They go to `publish_runs`.
+    Partition,
 }
 
 impl Default for BatchSettings {
@@ -344,7 +355,7 @@ impl Default for BatchSettings {
             max_wait: std::time::Duration::ZERO,
             format: BatchFormat::default(),
             element: BatchElement::default(),
-            is_per_key: false,
+            scope: BatchScope::default(),
         }
     }
 }

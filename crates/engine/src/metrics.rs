@@ -58,7 +58,7 @@ metrics! {
     LOG_DROPPED = "queuebox_log_lines_dropped_total" "counter" [] "Lines of the log that could not be written";
     POLL = "queuebox_outbox_poll_duration_seconds" "histogram" [] "Duration of one database poll";
     PROCESSING = "queuebox_outbox_processing_duration_seconds" "histogram" [] "Time from reading a message to its outcome";
-    PUBLISH = "queuebox_outbox_publish_duration_seconds" "histogram" ["destination_type"] "Duration of one delivery attempt";
+    PUBLISH = "queuebox_outbox_publish_duration_seconds" "histogram" ["destination_type"] "Duration of one delivery attempt, or of one batch";
     DESTINATION_MESSAGES = "queuebox_outbox_destination_messages_total" "counter" ["destination", "outcome"] "Delivery attempts by destination: success, failure, endpoint_failure (caused by a customer's endpoint)";
     QUEUE_DEPTH = "queuebox_outbox_queue_depth" "gauge" ["destination"] "Messages in memory that wait for their delivery";
     LATENCY = "queuebox_delivery_latency_seconds" "histogram" ["destination"] "Time from inserting a message to its delivery";

@@ -8,6 +8,3 @@ spec:
     bootstrapServers: localhost:9092
     topic: orders
     keyTemplate: "{{ key }}"
-  # Sends the waiting messages of a key together, which is much faster. Remove it if the topic is compacted:
-  # after a time-out, an old record can arrive behind newer ones, and compaction would keep the old value.
-  batch: {}

@@ -1,4 +1,4 @@
-//! `batch` changes nothing for the consumers of a Kafka topic.
+//! Batches change nothing for the consumers of a Kafka topic.
 
 use serde_json::json;
 
@@ -13,7 +13,7 @@ async fn each_message_is_its_own_event_and_a_dead_letter_holds_its_key_on_postgr
     let world = World::on(Kind::Postgres)
         .await
         .destination("out", line.as_destination())
-        .destination("out", json!({ "batch": {}, "cloudEvents": {}, "onDeadLetter": "HoldKey" }))
+        .destination("out", json!({ "cloudEvents": {}, "onDeadLetter": "HoldKey" }))
         .routes(&[("**", &["out"])]);
     world.start().await;
     let payload = |n| json!("x".repeat(if n == 40 { 30_000 } else { n })).to_string();

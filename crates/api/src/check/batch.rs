@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use queuebox_core::settings::{
-    BatchElement, BatchFormat, BatchSettings, CloudEventsMode, HttpMethod, OnDeadLetter, OnError, pubsub,
+    BatchElement, BatchFormat, BatchScope, BatchSettings, CloudEventsMode, HttpMethod, OnDeadLetter, OnError,
+    OutboxSettings, pubsub,
 };
 
 use super::{
@@ -23,10 +24,11 @@ const BROKER_MESSAGES: usize = 1_000;
 pub(super) fn check(checker: &Checker<'_>, destination: &DestinationSpec) -> Option<BatchSettings> {
     let (spec, defaults) = (destination.batch.as_ref()?, BatchSettings::default());
     if destination.connector.kafka.is_some() {
-        return Some(for_broker(checker, spec, "kafka"));
+        return Some(for_broker(checker, spec, "kafka", BatchScope::Partition));
     }
     if let Some(topic) = &destination.connector.pubsub {
-        let settings = BatchSettings { is_per_key: topic.is_ordered(), ..for_broker(checker, spec, "pubsub") };
+        let scope = if topic.is_ordered() { BatchScope::Key } else { BatchScope::Destination };
+        let settings = for_broker(checker, spec, "pubsub", scope);
         if settings.max_messages > pubsub::MESSAGES_MAX {
             checker.error("spec.batch.maxMessages", format!("must be at most {} with pubsub", pubsub::MESSAGES_MAX));
         }
@@ -104,11 +106,24 @@ pub(super) fn check(checker: &Checker<'_>, destination: &DestinationSpec) -> Opt
         max_wait,
         format: spec.format.unwrap_or_default(),
         element: if events.is_some() { BatchElement::Payload } else { spec.element.unwrap_or_default() },
-        is_per_key: false,
+        scope: BatchScope::Destination,
     })
 }
 
-fn for_broker(checker: &Checker<'_>, spec: &BatchSpec, broker: &str) -> BatchSettings {
+/// The batches of a Destination without `batch`. Limits count requests, so a manifest that limits its traffic gets one
+/// request for each message.
+pub(super) fn by_default(destination: &DestinationSpec, relay_max_in_flight: u32) -> Option<BatchSettings> {
+    let limits = destination.limits.unwrap_or_default();
+    let is_limited = limits.max_in_flight.or(limits.requests_per_second).or(limits.requests_per_minute).is_some()
+        || relay_max_in_flight < OutboxSettings::default().max_in_flight;
+    (destination.connector.kafka.is_some() && !is_limited).then(|| BatchSettings {
+        max_messages: BROKER_MESSAGES,
+        scope: BatchScope::Partition,
+        ..BatchSettings::default()
+    })
+}
+
+fn for_broker(checker: &Checker<'_>, spec: &BatchSpec, broker: &str, scope: BatchScope) -> BatchSettings {
     const NO_BODY: &str = "each message stays a record of its own";
     for (field, is_set, reason) in [
         ("format", spec.format.is_some(), NO_BODY),
@@ -125,7 +140,7 @@ fn for_broker(checker: &Checker<'_>, spec: &BatchSpec, broker: &str) -> BatchSet
     BatchSettings {
         max_messages: spec.max_messages.map_or(BROKER_MESSAGES, |count| count as usize),
         max_bytes: spec.max_bytes.map_or(defaults.max_bytes, |size| size.0),
-        is_per_key: true,
+        scope,
         ..defaults
     }
 }

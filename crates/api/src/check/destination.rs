@@ -212,7 +212,7 @@ impl Draft {
             transform: self.transform.clone(),
             cloud_events: self.cloud_events.clone(),
             omitted_headers: omitted_headers::of(spec),
-            batch: self.batch,
+            batch: self.batch.or_else(|| batch::by_default(spec, relay.max_in_flight())),
             batch_transform: self.batch_transform.clone(),
             connector,
         })

@@ -72,7 +72,7 @@ pub struct DestinationSpec {
     pub transform: Option<TransformSpec>,
     /// Sends each message as a CloudEvent. {} uses the defaults.
     pub cloud_events: Option<CloudEventsSpec>,
-    /// Sends several messages in one HTTP request, or several of a key together to Kafka or Pub/Sub. {} uses the defaults.
+    /// Sends several messages in one request to HTTP, Kafka or Pub/Sub. {} uses the defaults. Kafka has it by default, unless limits has a rate or maxInFlight.
     pub batch: Option<BatchSpec>,
     /// Limits of the traffic for the whole Relay. Each worker gets its share.
     pub limits: Option<LimitsSpec>,

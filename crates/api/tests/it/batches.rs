@@ -69,3 +69,26 @@ fn a_token_replaces_the_password_and_needs_tls() {
         }
     }
 }
+
+#[test]
+fn kafka_has_batches_unless_the_manifests_count_its_messages() {
+    let has_batches = |outbox: &str, more: &str| {
+        let mut manifests = Manifests::default();
+        let object = |kind: &str, spec: String| {
+            format!("apiVersion: queuebox.io/v1alpha1\nkind: {kind}\nmetadata: {{name: a}}\nspec: {{{spec}}}\n")
+        };
+        let relay = "database: {sqlite: {path: a.db}}, routes: [{topics: ['**'], destinations: [a]}]";
+        manifests.add_text("relay", &object("Relay", format!("{relay}, outbox: {{{outbox}}}")));
+        manifests
+            .add_text("out", &object("Destination", format!("kafka: {{bootstrapServers: 'h:1', topic: t}}, {more}")));
+        let report = check(&manifests, Target::Local);
+        assert!(report.problems.is_empty(), "{:?}", report.problems);
+        report.relays[0].destinations[0].batch.is_some()
+    };
+    assert!(has_batches("", "") && has_batches("maxInFlight: 4096", "limits: {adaptive: false}"));
+    assert!(!has_batches("maxInFlight: 8", ""));
+    for limit in ["maxInFlight: 8", "requestsPerSecond: 8", "requestsPerMinute: 8"] {
+        assert!(!has_batches("", &format!("limits: {{{limit}}}")), "{limit}");
+        assert!(has_batches("", &format!("limits: {{{limit}}}, batch: {{}}")), "{limit}");
+    }
+}

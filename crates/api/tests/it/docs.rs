@@ -45,8 +45,7 @@ fn documented_manifests_are_valid() {
     assert!(found >= 5, "the manifests were found: {found}");
 }
 
-/// Without these fields, messages go to an unnamed local file, tables grow without end,
-/// and Kafka is slow for a busy key.
+/// Without these fields, messages go to an unnamed local file, and tables grow without end.
 #[test]
 fn every_whole_manifest_is_safe_to_copy() {
     let (mut relays, mut missing) = (0, Vec::new());
@@ -59,8 +58,6 @@ fn every_whole_manifest_is_safe_to_copy() {
             let required: &[&str] = if kind == "Relay" {
                 relays += 1;
                 &["/database", "/retention/outbox/deadMaxAge", "/retention/inbox/deadMaxAge"]
-            } else if kind == "Destination" && spec["kafka"].is_object() {
-                &["/batch"]
             } else {
                 &[]
             };

@@ -1,5 +1,5 @@
-//! From PostgreSQL to Kafka with many keys, ten and one: QueueBox without and with `batch`, and Debezium Server if it is
-//! given. All relays keep running and take turns, each with its own database and topic.
+//! From PostgreSQL to Kafka with many keys, a key in each row, ten keys and one: QueueBox with its default settings, and
+//! Debezium Server if it is given. Both keep running and take turns, each with its own database and topic.
 
 use std::time::{Duration, Instant};
 
@@ -24,13 +24,10 @@ use crate::{
     sink::Seen,
 };
 
-const PARTITIONS: i32 = 6;
 /// A Java machine that is still compiling halves a rate.
 const WARM_UP_ROUNDS: usize = 4;
 /// The round with the median rate is reported.
 const ROUNDS: usize = 3;
-/// Without `batch`, a key moves one message in a round trip, so a round has no more than this many for each key.
-const UNBATCHED_PER_KEY: u64 = 500;
 const INSERT: &str = "INSERT INTO outbox (topic, key, payload) \
     SELECT $1, 'k' || (n % $2), jsonb_build_object('n', n, 'fill', rpad('', 490, md5(n::text))) FROM generate_series(1, $3) n";
 
@@ -39,15 +36,13 @@ struct Relay<'a> {
     fleet: Fleet,
     database: &'a Database,
     topic: Topic,
-    most_per_key: u64,
 }
 
 pub async fn run(stage: &mut Stage<'_>, database: &Database) -> anyhow::Result<Vec<Measured>> {
     database.require_postgres()?;
     let bootstrap = stage.servers.distant_kafka().await?;
-    let (second, topics) = (stage.database().await?, [(); 3].map(|()| servers::fresh_name()));
-    let measured = start_and_measure(stage, [database, &second], &bootstrap, &topics).await;
-    second.drop().await;
+    let topics = [(); 2].map(|()| servers::fresh_name());
+    let measured = start_and_measure(stage, database, &bootstrap, &topics).await;
     for topic in &topics {
         servers::drop_kafka_topic(&bootstrap, topic).await;
     }
@@ -56,27 +51,23 @@ pub async fn run(stage: &mut Stage<'_>, database: &Database) -> anyhow::Result<V
 
 async fn start_and_measure(
     stage: &mut Stage<'_>,
-    databases: [&Database; 2],
+    database: &Database,
     bootstrap: &str,
-    topics: &[String; 3],
+    topics: &[String; 2],
 ) -> anyhow::Result<Vec<Measured>> {
     let logical;
-    let mut relays = Vec::new();
-    let variants = [("kafka", json!({}), UNBATCHED_PER_KEY), ("kafka-batch", json!({ "batch": {} }), u64::MAX)];
-    for (index, (name, mut spec, most_per_key)) in variants.into_iter().enumerate() {
-        let (database, topic) = (databases[index], Topic::create(bootstrap, &topics[index]).await?);
-        spec["kafka"] = json!({ "bootstrapServers": bootstrap, "topic": topic.name });
-        let routes = json!([{ "topics": ["**"], "destinations": ["sink-0"] }]);
-        let program = Program::migrate_specs(&stage.options.program, database, vec![spec], routes).await?;
-        let fleet = program.start(stage.options.workers, database).await?;
-        relays.push(Relay { name, fleet, database, topic, most_per_key });
-    }
+    let topic = Topic::create(bootstrap, &topics[0], stage.options.kafka_partitions).await?;
+    let spec = json!({ "kafka": { "bootstrapServers": bootstrap, "topic": topic.name } });
+    let routes = json!([{ "topics": ["**"], "destinations": ["sink-0"] }]);
+    let program = Program::migrate_specs(&stage.options.program, database, vec![spec], routes).await?;
+    let fleet = program.start(stage.options.workers, database).await?;
+    let mut relays = vec![Relay { name: "kafka", fleet, database, topic }];
     if let Some(directory) = &stage.options.debezium {
         stage.note_fixed_workers("debezium");
         logical = Database::make(&stage.servers.logical_postgres().await?).await?;
-        let topic = Topic::create(bootstrap, &topics[2]).await?;
+        let topic = Topic::create(bootstrap, &topics[1], stage.options.kafka_partitions).await?;
         let fleet = debezium::start(directory, &logical, bootstrap, &topic.name, PATIENCE).await?;
-        relays.push(Relay { name: "debezium", fleet, database: &logical, topic, most_per_key: u64::MAX });
+        relays.push(Relay { name: "debezium", fleet, database: &logical, topic });
     }
     measure(&mut relays, stage.options).await
 }
@@ -88,7 +79,7 @@ async fn measure(relays: &mut [Relay<'_>], options: &Options) -> anyhow::Result<
         }
     }
     let mut measured = Vec::new();
-    for keys in [options.keys, 10, 1] {
+    for keys in [options.keys, options.messages, 10, 1] {
         let mut rounds = vec![Vec::new(); relays.len()];
         for _ in 0..ROUNDS {
             for (relay, rounds) in relays.iter_mut().zip(&mut rounds) {
@@ -108,8 +99,7 @@ async fn measure(relays: &mut [Relay<'_>], options: &Options) -> anyhow::Result<
 
 impl Relay<'_> {
     /// Commits all messages in one transaction.
-    async fn burst(&mut self, messages: u64, keys: u64) -> anyhow::Result<Measured> {
-        let count = messages.min(keys.saturating_mul(self.most_per_key));
+    async fn burst(&mut self, count: u64, keys: u64) -> anyhow::Result<Measured> {
         let mut connection = self.database.connect().await?;
         let insert = sqlx::query(INSERT).bind(TOPIC).bind(i64::try_from(keys)?).bind(i64::try_from(count)?);
         self.round(&format!("keys-{keys}"), count, keys, async { Ok(insert.execute(&mut connection).await?) }).await
@@ -143,16 +133,18 @@ impl Relay<'_> {
 /// Its calls block, which delays nothing because the relays are other processes.
 struct Topic {
     name: String,
+    partitions: i32,
     consumer: BaseConsumer,
 }
 
 impl Topic {
-    async fn create(bootstrap: &str, name: &str) -> anyhow::Result<Self> {
-        let topic = NewTopic::new(name, PARTITIONS, TopicReplication::Fixed(1));
+    async fn create(bootstrap: &str, name: &str, partitions: i32) -> anyhow::Result<Self> {
+        let topic = NewTopic::new(name, partitions, TopicReplication::Fixed(1));
         servers::create_kafka_topic(bootstrap, topic.set("message.timestamp.type", "LogAppendTime")).await?;
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", bootstrap).set("group.id", name).set("enable.auto.commit", "false");
-        let topic = Self { name: name.to_owned(), consumer: config.set("fetch.wait.max.ms", "10").create()? };
+        let topic =
+            Self { name: name.to_owned(), partitions, consumer: config.set("fetch.wait.max.ms", "10").create()? };
         topic.wait_for(0).await?;
         Ok(topic)
     }
@@ -160,7 +152,8 @@ impl Topic {
     /// The next offset of each partition.
     fn ends(&self) -> anyhow::Result<Vec<i64>> {
         let mut latest = TopicPartitionList::new();
-        (0..PARTITIONS).try_for_each(|partition| latest.add_partition_offset(&self.name, partition, Offset::End))?;
+        (0..self.partitions)
+            .try_for_each(|partition| latest.add_partition_offset(&self.name, partition, Offset::End))?;
         let ends = self.consumer.offsets_for_times(latest, PATIENCE)?;
         ends.elements().iter().map(|end| end.offset().to_raw().filter(|it| *it >= 0).context("no leader")).collect()
     }

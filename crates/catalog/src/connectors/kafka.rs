@@ -19,8 +19,7 @@ pub(super) fn destination(
         settings: kafka.settings.clone(),
         headers: context.object.headers.clone(),
         omitted_headers: context.object.omitted_headers.clone(),
-    })
-    .with_batches(context.object.batch.is_some()))
+    }))
 }
 
 pub(super) fn source(kafka: &manifest::KafkaSource, context: &SourceContext<'_>) -> Result<KafkaSource, String> {

@@ -133,13 +133,28 @@ pub trait Destination: Send + Sync + 'static {
         Err(Fault::refused("batch", "this destination takes one message at a time"))
     }
 
-    /// Publishes `first`, and as many of the `next` messages of its key as can follow it without a risk to their order.
-    /// Returns how many are delivered, counted from `first`. Further ones may have arrived too, but none after a gap.
+    /// Publishes *runs*, which are lists of messages that must stay in order. None of them is empty. It sends the first
+    /// message of a run, and as many further ones as can follow without a risk to their order.
+    ///
+    /// Returns for each run how many of its first messages are delivered. Further ones may have arrived too, but none after
+    /// a gap. Zero means that the first message has failed. The result leaves out the last runs if they were not tried.
     ///
     /// # Errors
-    /// The failure of `first`. Then no other message was sent.
-    async fn publish_run(&self, first: &Delivery, _next: &[Delivery]) -> Result<usize, Fault> {
-        self.publish(first.clone()).await.map(|()| 1)
+    /// The failure of the first message of the first run, if no message is delivered.
+    async fn publish_runs(&self, runs: &[&[Delivery]]) -> Result<Vec<usize>, Fault> {
+        self.publish(runs[0][0].clone()).await.map(|()| vec![1])
+    }
+
+    /// Names the broker's topic of a message, if that depends on the message. Consumers see no order between topics, so
+    /// the messages of a key may be in one run for each.
+    fn topic_of(&self, _delivery: &Delivery) -> Option<String> {
+        None
+    }
+
+    /// Returns a number that is the same for all messages of a partition. Messages with different numbers do not share a
+    /// request, so that a partition that is down holds only its own keys. The engine asks before any transform has run.
+    fn partition_of(&self, _delivery: &Delivery) -> u64 {
+        0
     }
 
     /// Publishes one message to a customer's endpoint, and returns the status of the response. No failure of the

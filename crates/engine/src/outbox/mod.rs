@@ -18,6 +18,7 @@ mod publish;
 mod questions;
 mod recheck;
 pub(crate) mod routing;
+mod runs;
 mod scheduler;
 mod trail;
 pub(crate) mod trial;

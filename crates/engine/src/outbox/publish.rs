@@ -7,7 +7,7 @@ use queuebox_core::{
     Class, ErrorText, Fault, FaultCode, cloud_events, headers,
     message::{DeadCode, Format, OutboxRow, Payload, TOMBSTONE_TYPE},
     ports::{Delivery, destination::Freshness, outbox::FRESH_FOR},
-    settings::HeaderPrecedence,
+    settings::{BatchScope, HeaderPrecedence},
     standard_headers::is_stale_digest,
     template::{Template, TemplateContext},
 };
@@ -18,6 +18,7 @@ use super::{
     endpoints::Directory,
     growth::GrowthBudget,
     routing,
+    runs::{Fate, Runs},
     scheduler::{Failure, Loaded, Published},
 };
 use crate::{
@@ -37,9 +38,9 @@ const PUBLISH_MAX: Duration = Duration::from_secs(15 * 60);
 const EXPIRY_GRACE: Duration = Duration::from_millis(250);
 
 /// How far a request has got.
-#[derive(Default)]
 struct Progress {
-    messages: usize,
+    /// One for each message of the request.
+    fates: Vec<Fate>,
     spans: Vec<Box<dyn Span>>,
     is_too_slow: bool,
 }
@@ -75,15 +76,17 @@ impl Publisher {
         fresh_until: Instant,
         freshness: Arc<dyn Freshness>,
     ) -> Published {
-        let (mut ids, mut progress) = (Vec::from_iter(messages.iter().map(|it| it.row.id)), Progress::default());
+        let all = Vec::from_iter(messages.iter().map(|it| it.row.id));
+        let mut progress = Progress { fates: vec![Fate::Unsent; all.len()], spans: Vec::new(), is_too_slow: false };
+        progress.fates[0] = Fate::Attempted;
         let max_attempts =
             messages[0].row.max_attempts.or(self.destination.endpoints.as_ref().map(|it| it.max_attempts));
         let attempt =
             AssertUnwindSafe(self.attempt(messages, fresh_until, freshness, &mut progress)).catch_unwind().await;
         let result = attempt.unwrap_or_else(|_| Err(Failure::Attempt(panicked())));
-        for (index, span) in progress.spans.into_iter().map(Some).enumerate() {
+        for (span, fate) in progress.spans.into_iter().map(Some).zip(&progress.fates) {
             match &result {
-                _ if index >= progress.messages.max(1) => spans::end(span, Some("left for a later batch")),
+                _ if *fate != Fate::Attempted => spans::end(span, Some("left for a later batch")),
                 Ok(_) => spans::end(span, None),
                 Err(Failure::Attempt(fault)) => spans::end(span, Some(&fault.label())),
                 Err(Failure::Dead(code, _)) => spans::end(span, Some(code.as_str())),
@@ -91,8 +94,18 @@ impl Publisher {
                 Err(Failure::NoMemory) => spans::end(span, Some("postponed for lack of memory")),
             }
         }
-        let unsent = ids.split_off(progress.messages.max(1));
-        Published { ids, unsent, is_too_slow: progress.is_too_slow, max_attempts, result }
+        let with_fate = |wanted: Fate| {
+            all.iter().zip(&progress.fates).filter(|(_, fate)| **fate == wanted).map(|(id, _)| *id).collect()
+        };
+        Published {
+            first: all[0],
+            ids: with_fate(Fate::Attempted),
+            failed: with_fate(Fate::Failed),
+            unsent: with_fate(Fate::Unsent),
+            is_too_slow: progress.is_too_slow,
+            max_attempts,
+            result,
+        }
     }
 
     /// The row only tells its destination. If several routes with conditions lead there, they are tested again to find the
@@ -205,22 +218,23 @@ impl Publisher {
                     break;
                 }
             }
-            progress.messages += 1;
+            progress.fates[deliveries.len()] = Fate::Attempted;
             progress.spans.extend(self.span(&mut row));
             let delivery = self.delivery(row, route).await?;
             match self.growth.reserve(&delivery, bytes_read) {
                 Ok(permit) => grown.extend(permit),
                 Err(failure) if deliveries.is_empty() => return Err(failure),
                 Err(_) => {
-                    progress.messages -= 1;
+                    progress.fates[deliveries.len()] = Fate::Unsent;
                     break;
                 }
             }
             bytes += delivery.payload.len() as u64;
             deliveries.push(Delivery { freshness: Some(freshness.clone()), ..delivery });
         }
-        if deliveries.len() > 1 && batch.is_some_and(|(batch, _)| batch.settings.is_per_key) {
-            return self.publish_runs(&deliveries, send_by, progress).await.map(|()| None);
+        if deliveries.len() > 1 && batch.is_some_and(|(batch, _)| batch.settings.scope != BatchScope::Destination) {
+            let runs = Runs::new(deliveries, &self.destination);
+            return self.publish_runs(runs, send_by, &mut progress.fates).await.map(|()| None);
         }
         let (port, began) = (&self.destination.port, Instant::now());
         let publish =
@@ -228,25 +242,27 @@ impl Publisher {
         self.counted(publish.await, began).map(|()| None)
     }
 
-    /// Hands the messages of one key to the connector, until all are delivered or their read is stale. Only the first one
-    /// can fail. A later failure just ends the request, and its message is the first of the next one.
-    async fn publish_runs(
-        &self,
-        deliveries: &[Delivery],
-        send_by: Instant,
-        progress: &mut Progress,
-    ) -> Result<(), Failure> {
-        progress.messages = 0;
-        while let Some([first, next @ ..]) = deliveries.get(progress.messages..) {
+    /// Hands runs to the connector, until they have ended or their read is stale. The request fails only if no message is
+    /// delivered, and then with the failure of its first message.
+    async fn publish_runs(&self, mut runs: Runs, send_by: Instant, fates: &mut [Fate]) -> Result<(), Failure> {
+        fates[1..].fill(Fate::Unsent);
+        let mut has_delivered = false;
+        while let Some(rests) = runs.rests().filter(|_| !has_delivered || Instant::now() <= send_by) {
             let began = Instant::now();
-            match self.counted(self.destination.port.publish_run(first, next).await, began) {
-                Ok(delivered) => progress.messages += delivered,
-                Err(failure) if progress.messages == 0 => return Err(failure),
-                Err(_) => break,
+            match self.counted(self.destination.port.publish_runs(&rests).await, began) {
+                Ok(delivered) => runs.advance(&delivered, fates),
+                Err(failure) => {
+                    if matches!(&failure, Failure::Attempt(fault) if fault.class != Class::NotConnected) {
+                        runs.fail(fates);
+                    }
+                    if has_delivered {
+                        break;
+                    }
+                    fates[0] = Fate::Attempted;
+                    return Err(failure);
+                }
             }
-            if Instant::now() > send_by {
-                break;
-            }
+            has_delivered = true;
         }
         Ok(())
     }
@@ -437,7 +453,16 @@ pub fn render_with(
 
 /// Asks the connector to which queue, stream or partition a row goes. Transforms do not run for that.
 pub fn part_of(destination: &DestinationConfig, row: &OutboxRow, route: &Route) -> Option<String> {
-    destination.port.part_of(&Delivery {
+    destination.port.part_of(&untransformed(row, route)?)
+}
+
+/// Asks the connector for the number of a row's partition. Transforms do not run for that.
+pub fn partition_of(destination: &DestinationConfig, row: &OutboxRow, route: &Route) -> Option<u64> {
+    Some(destination.port.partition_of(&untransformed(row, route)?))
+}
+
+fn untransformed(row: &OutboxRow, route: &Route) -> Option<Delivery> {
+    Some(Delivery {
         id: copies::message_id(row.id, row.parent_id),
         topic: row.topic.clone(),
         key: row.key.clone(),

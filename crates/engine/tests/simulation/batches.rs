@@ -11,7 +11,7 @@ use queuebox_core::{
     Class, Fault, FaultCode, Signal, Uuid,
     message::State,
     ports::{Delivery, Destination},
-    settings::BatchSettings,
+    settings::{BatchScope, BatchSettings},
     template::{Template, Vocabulary},
 };
 use queuebox_engine::config::{BatchConfig, BreakerSettings, DestinationConfig, OutboxSettings, Rate};
@@ -28,7 +28,7 @@ use crate::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Two of five random worlds have batches.
+/// Two of five random worlds have batches as for HTTP, and one has them as for Kafka.
 pub fn of_world(seed: u64) -> Option<BatchConfig> {
     let rng = &mut StdRng::seed_from_u64(!seed);
     let settings = BatchSettings {
@@ -38,7 +38,14 @@ pub fn of_world(seed: u64) -> Option<BatchConfig> {
         ..BatchSettings::default()
     };
     let url = rng.random_bool(0.2).then(|| Template::parse("{{ topic }}", Vocabulary::Address).unwrap());
-    (seed % 5 >= 3).then_some(BatchConfig { settings, url })
+    match seed % 5 {
+        2 => {
+            let settings = BatchSettings { scope: BatchScope::Partition, max_wait: Duration::ZERO, ..settings };
+            Some(BatchConfig { settings, url: None })
+        }
+        3 | 4 => Some(BatchConfig { settings, url }),
+        _ => None,
+    }
 }
 
 /// Each request with the status of its response.

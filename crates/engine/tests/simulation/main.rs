@@ -22,6 +22,7 @@ mod limits;
 mod rates;
 mod rest;
 mod room;
+mod runs;
 mod stalls;
 mod store;
 mod tiers;

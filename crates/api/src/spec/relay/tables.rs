@@ -25,7 +25,7 @@ pub struct OutboxSpec {
     /// Messages per read. Default 1000.
     #[schemars(range(min = 1, max = 10_000))]
     pub batch_size: Option<u32>,
-    /// Messages that a worker delivers at the same time. Default 512.
+    /// Messages that a worker delivers at the same time. A batch counts as one. Default 512.
     #[schemars(range(min = 1, max = 100_000))]
     pub max_in_flight: Option<u32>,
     /// Total payload size of these messages. Default 64MiB, at most an eighth of the memory limit.

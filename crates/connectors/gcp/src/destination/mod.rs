@@ -107,7 +107,9 @@ impl Destination for PubSubDestination {
         self.send(self.request(&deliveries)?, first, self.deadline(first)).await
     }
 
-    async fn publish_run(&self, first: &Delivery, mut next: &[Delivery]) -> Result<usize, Fault> {
+    /// A request has one ordering key, so it takes only the first run.
+    async fn publish_runs(&self, runs: &[&[Delivery]]) -> Result<Vec<usize>, Fault> {
+        let (first, mut next) = (&runs[0][0], &runs[0][1..]);
         let deadline = self.deadline(first);
         loop {
             let mut request = self.request([first])?;
@@ -121,7 +123,7 @@ impl Destination for PubSubDestination {
             match self.send(request, first, deadline).await {
                 // Pub/Sub does not say which message it refuses, as when one does not match the topic's schema.
                 Err(fault) if fault.class == Class::Refused && count > 1 => next = &next[..count / 2 - 1],
-                result => return result.map(|()| count),
+                result => return result.map(|()| vec![count]),
             }
         }
     }

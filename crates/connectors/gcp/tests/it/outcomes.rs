@@ -94,9 +94,10 @@ async fn a_run_ends_before_a_limit_or_a_refused_message() {
         (vec![good.clone(), with_header("goog", "1"), good.clone()], 2),
         (vec![good.clone(), bad.clone(), good.clone()], 2),
     ] {
-        assert_eq!(destination.publish_run(&good, &next).await, Ok(delivered));
+        let run = [vec![good.clone()], next].concat();
+        assert_eq!(destination.publish_runs(&[&run]).await, Ok(vec![delivered]));
     }
-    assert_eq!(destination.publish_run(&bad, &[good]).await.unwrap_err().class, Class::Refused);
+    assert_eq!(destination.publish_runs(&[&[bad, good]]).await.unwrap_err().class, Class::Refused);
 }
 
 #[tokio::test]

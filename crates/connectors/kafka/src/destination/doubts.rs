@@ -14,7 +14,7 @@ use std::{
 use parking_lot::RwLock;
 use queuebox_core::{Lane, LaneSet};
 
-use super::record::Record;
+use super::{receipt::Outcome, record::Record};
 use crate::fault::Undelivered;
 
 /// A key stays in doubt if its lane moves to another worker, so the number needs a bound.
@@ -66,21 +66,18 @@ impl Doubts {
         !keys.is_empty() && key_of(record).is_some_and(|key| keys.contains_key(&key))
     }
 
-    /// Runs `sending`, whose success ends a doubt that the key had before.
-    pub async fn end_with<T, E>(
-        &self,
-        record: &Record<'_>,
-        sending: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, E> {
-        let was_in_doubt = self.has(record);
-        let stored = sending.await?;
-        if was_in_doubt && let Some(key) = key_of(record) {
+    /// Runs `sending`, which has an outcome for each of the `records`. A success ends a doubt that its key had before.
+    pub async fn end_with(&self, records: &[&Record<'_>], sending: impl Future<Output = Vec<Outcome>>) -> Vec<Outcome> {
+        let in_doubt = Vec::from_iter((0..records.len()).filter(|index| self.has(records[*index])));
+        let outcomes = sending.await;
+        let fenced = in_doubt.into_iter().filter(|index| outcomes[*index].is_ok());
+        for key in fenced.filter_map(|index| key_of(records[index])) {
             let mut failures = self.0.write();
             if let Some((_, lane)) = failures.keys.remove(&key) {
                 failures.lanes.entry(lane).and_modify(|lane| lane.keys -= 1);
             }
         }
-        Ok(stored)
+        outcomes
     }
 
     /// The lanes of which a request may still arrive.

@@ -5,7 +5,7 @@
 //!   is asked first. So [`queuebox_core::Class::NotConnected`] always means that nothing was sent.
 //! - A failed record never costs another one its attempt: records that fail only because of their batch are sent again
 //!   alone.
-//! - Order per key: one record of a key is in flight, or with `batch` one [run](runs). Below that, the idempotent
+//! - Order per key: one record or one [run](runs) of a key is in flight. Below that, the idempotent
 //!   producer keeps the order in which it received the records, also over its own retries.
 //! - A key changes its producer only while it is not [in doubt](doubts), so that Kafka refuses late requests.
 //!   Every connection ends with [a reset](sockets), so that the kernel sends nothing late.
@@ -31,10 +31,15 @@ mod receipt;
 mod record;
 mod run_producer;
 mod runs;
+mod sending;
 mod sockets;
 mod watch;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use parking_lot::RwLock;
@@ -49,9 +54,7 @@ use tokio::time::Instant;
 use self::{
     partitions::{Partition, Partitions},
     producer::Producers,
-    record::Record,
-    run_producer::RunProducer,
-    runs::RUN_MIN,
+    record::{Record, RecordAddress},
 };
 use crate::{
     client::fingerprint,
@@ -74,10 +77,7 @@ pub struct KafkaDestination {
     /// Allows one question at a time, and keeps the last failure.
     asking: tokio::sync::Mutex<Option<(Instant, KafkaFault)>>,
     closed: std::sync::atomic::AtomicBool,
-    partitions: Partitions,
-    has_batches: bool,
-    /// A worker logs the warning about its topic once.
-    warned: std::sync::Once,
+    partitions: Arc<Partitions>,
 }
 
 impl KafkaDestination {
@@ -90,9 +90,7 @@ impl KafkaDestination {
             producers: RwLock::new(None),
             asking: tokio::sync::Mutex::new(None),
             closed: std::sync::atomic::AtomicBool::new(false),
-            partitions: Partitions::default(),
-            has_batches: false,
-            warned: std::sync::Once::new(),
+            partitions: Arc::default(),
         }
     }
 
@@ -103,21 +101,16 @@ impl KafkaDestination {
         Self::new(config)
     }
 
-    /// Says whether the Destination has `batch`, which needs a warning for a compacted topic.
-    #[must_use]
-    pub fn with_batches(self, has_batches: bool) -> Self {
-        Self { has_batches, ..self }
-    }
-
-    /// Sends a message, and some of the `next` ones of its key if they make a run with it. Returns how many are stored.
-    async fn deliver(&self, delivery: &Delivery, next: &[Delivery]) -> Result<usize, Fault> {
+    /// Sends the first message of each run, and further ones if they can follow it. Returns how many are stored.
+    async fn deliver(&self, runs: &[&[Delivery]]) -> Result<Vec<usize>, Fault> {
+        let delivery = &runs[0][0];
         let record = &self.record(delivery)?;
         let budget = self.config.settings.timeout.min(delivery.time_left);
         let began = Instant::now();
         let deadline = began + budget;
         let producers = self.connected(deadline).await.map_err(|fault| classify(&fault))?;
         let acks = producers.link().acks();
-        let failed = match self.send(&producers, delivery, record, next, began, budget).await {
+        let failed = match self.send(&producers, runs, began, budget).await {
             Ok(stored) => return stored.ok_or_else(Fault::stale),
             Err(failed) => failed,
         };
@@ -148,69 +141,18 @@ impl KafkaDestination {
         if fault.is_outage {
             let refreshing = Box::pin(self.partitions.refresh(&producers, &record.topic));
             let _ = tokio::time::timeout_at(began + delivery.time_left.min(budget + ASK_MAX), refreshing).await;
-            if let Some((code, problem)) =
-                self.partitions.of(record, self.config.settings.partitioner).as_ref().and_then(Partition::problem)
-            {
+            if let Some((code, problem)) = self.locate(delivery).and_then(|(_, partition)| partition?.problem()) {
                 fault = Fault { code: code.into(), ..fault.reworded(|text| format!("{text}; {problem}")) };
             }
         }
         Err(locate_outage(self, delivery, fault))
     }
 
-    /// Chooses the producer, and sends the record again without a run if it has failed because of another one.
-    /// Returns how many records are stored, or `None` if the message may no longer leave.
-    async fn send(
-        &self,
-        producers: &Arc<Producers>,
-        delivery: &Delivery,
-        record: &Record<'_>,
-        mut next: &[Delivery],
-        began: Instant,
-        budget: Duration,
-    ) -> Result<Option<usize>, Undelivered> {
-        let mut deadline = began + budget;
-        loop {
-            if let Some(producer) = producers.runs.in_doubt_about(record) {
-                tokio::time::timeout_at(deadline, producer.drained()).await.map_err(|_| Undelivered::TIMED_OUT)?;
-            }
-            if !delivery.may_leave().await {
-                return Ok(None);
-            }
-            let outcome = if let Some(producer) = producers.runs.in_doubt_about(record) {
-                producer.send(record, &[], deadline).await
-            } else if let Some((producer, others)) = self.run_after(record, next, producers) {
-                producer.send(record, &others, deadline).await
-            } else {
-                return producers.send(record, deadline).await.map(|()| Some(1));
-            };
-            if !outcome.is_err_and(Undelivered::may_blame_other_records) {
-                return outcome.map(Some);
-            }
-            // A record that has waited this long is not just the victim of another one.
-            if began.elapsed() > budget / 2 {
-                return Err(Undelivered::TIMED_OUT);
-            }
-            // The library keeps a record for a whole time-out, so giving up earlier would let it arrive late.
-            deadline = Instant::now() + budget;
-            next = &[];
-        }
-    }
-
-    /// The records that can follow `first` in a run, and their producer. Kafka keeps no order between partitions, so a
-    /// run ends where the topic or the record key changes.
-    fn run_after<'a>(
-        &'a self,
-        first: &Record<'_>,
-        next: &'a [Delivery],
-        producers: &Producers,
-    ) -> Option<(Arc<RunProducer>, Vec<Record<'a>>)> {
-        if first.key.is_none() || 1 + next.len() < RUN_MIN || producers.doubts.has(first) {
-            return None;
-        }
-        let producer = producers.runs.producer(&first.topic).filter(|producer| producer.takes(first))?;
-        let follows = |it: &Record<'_>| it.topic == first.topic && it.key == first.key && producer.takes(it);
-        let others: Vec<_> = next.iter().map_while(|delivery| self.record(delivery).ok().filter(follows)).collect();
-        (1 + others.len() >= RUN_MIN).then_some((producer, others))
+    /// Where a message goes, unless that cannot be rendered.
+    fn locate(&self, delivery: &Delivery) -> Option<(RecordAddress<'_>, Option<Partition>)> {
+        let address = RecordAddress::of(&self.config, self.declared.as_deref(), delivery).ok()?;
+        let partition = self.partitions.of(&address, self.config.settings.partitioner);
+        Some((address, partition))
     }
 
     /// Fails for a partition without a leader. Missing replicas are a remark, because the others may be enough.
@@ -277,15 +219,6 @@ impl KafkaDestination {
         }
         answer?;
         producers.link().up();
-        self.warned.call_once(|| {
-            let Some(topic) = self.declared.clone().filter(|_| self.has_batches) else { return };
-            let producers = producers.clone();
-            tokio::spawn(async move {
-                if let Some(warning) = compaction_warning(&producers, &topic).await {
-                    tracing::warn!("{warning}");
-                }
-            });
-        });
         Ok(producers)
     }
 
@@ -344,20 +277,30 @@ impl Destination for KafkaDestination {
     }
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
-        self.deliver(&delivery, &[]).await.map(drop)
+        self.deliver(&[&[delivery]]).await.map(drop)
     }
 
-    async fn publish_run(&self, first: &Delivery, next: &[Delivery]) -> Result<usize, Fault> {
-        self.deliver(first, next).await
+    async fn publish_runs(&self, runs: &[&[Delivery]]) -> Result<Vec<usize>, Fault> {
+        self.deliver(runs).await
+    }
+
+    fn topic_of(&self, delivery: &Delivery) -> Option<String> {
+        self.declared.is_none().then(|| self.config.settings.topic.render(&delivery.into()).ok())?
+    }
+
+    /// Until the partitions of a topic are known, each record key counts as one.
+    fn partition_of(&self, delivery: &Delivery) -> u64 {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        match self.locate(delivery) {
+            Some((address, Some(partition))) => hasher.hash_one((address.topic, partition.id)),
+            Some((address, None)) => hasher.hash_one((address.topic, address.key)),
+            None => hasher.hash_one(delivery.id),
+        }
     }
 
     fn part_of(&self, delivery: &Delivery) -> Option<String> {
-        let record = Record::of(&self.config, self.declared.as_deref(), delivery).ok()?;
-        Some(format!(
-            "{} {:?}",
-            record.topic,
-            self.partitions.of(&record, self.config.settings.partitioner).map(|it| it.id)
-        ))
+        let (address, partition) = self.locate(delivery)?;
+        Some(format!("{} {:?}", address.topic, partition.map(|it| it.id)))
     }
 
     fn lanes_in_doubt(&self) -> LaneSet {
@@ -379,11 +322,6 @@ impl Destination for KafkaDestination {
         answer
     }
 
-    async fn warning(&self) -> Option<String> {
-        let topic = self.declared.as_deref().filter(|_| self.has_batches)?;
-        compaction_warning(&*self.usable().await.ok()?, topic).await
-    }
-
     async fn close(&self) {
         self.closed.store(true, std::sync::atomic::Ordering::Release);
         let producers = self.producers.write().take();
@@ -391,17 +329,6 @@ impl Destination for KafkaDestination {
             producers.flush(self.config.settings.timeout).await;
         }
     }
-}
-
-/// Warns of a topic where a late batch does lasting harm, since [a stopped producer](run_producer) cannot fence it.
-async fn compaction_warning(producers: &Producers, topic: &str) -> Option<String> {
-    let policy = producers.setting(topic, "cleanup.policy", ASK_MAX).await?;
-    policy.contains("compact").then(|| {
-        format!(
-            "topic {topic:?} is compacted, and a batch that timed out cannot always be fenced, so a key may keep an old \
-             value; remove batch if that must not happen"
-        )
-    })
 }
 
 /// A record that the library did not accept into its queue.

@@ -1,5 +1,5 @@
-//! The partitions of topics on which a record has failed. The client library retries until the time-out, and then
-//! names neither the partition nor the cause.
+//! The partitions of the topics in use. They tell which keys may share a request, and why a record has failed: the
+//! client library retries until the time-out, and then names neither the partition nor the cause.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -7,10 +7,14 @@ use parking_lot::Mutex;
 use queuebox_core::settings::kafka::Partitioner;
 use tokio::time::Instant;
 
-use super::{producer::Producers, record::Record};
+use super::{producer::Producers, record::RecordAddress};
 
 /// How long a look-up is reused. Many records fail at the same time.
 const FRESH_FOR: Duration = Duration::from_secs(3);
+/// How long a look-up is reused while nothing fails. The client library renews its own as often.
+const KNOWN_FOR: Duration = Duration::from_secs(60);
+/// The pause after a look-up that nothing has waited for. A template may name more topics than are remembered.
+const BACKGROUND_PAUSE: Duration = Duration::from_millis(10);
 const LOOK_UP_MAX: Duration = Duration::from_secs(1);
 const TOPICS_MAX: usize = 1024;
 
@@ -37,7 +41,7 @@ impl Partition {
 #[derive(Default)]
 pub(super) struct Partitions {
     topics: Mutex<HashMap<String, (Instant, Vec<Partition>)>>,
-    asking: tokio::sync::Mutex<()>,
+    asking: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Partitions {
@@ -47,9 +51,31 @@ impl Partitions {
         if self.topics.lock().get(topic).is_some_and(|(at, _)| at.elapsed() < FRESH_FOR) {
             return;
         }
+        self.look_up(producers, topic).await;
+    }
+
+    /// Asks the cluster in the background, if a topic is not known or was last looked up long ago.
+    pub fn keep_known(self: &Arc<Self>, producers: &Arc<Producers>, topic: &str) {
+        let is_known = |(at, partitions): &(Instant, Vec<Partition>)| {
+            at.elapsed() < if partitions.is_empty() { FRESH_FOR } else { KNOWN_FOR }
+        };
+        if self.topics.lock().get(topic).is_some_and(is_known) {
+            return;
+        }
+        let Ok(turn) = self.asking.clone().try_lock_owned() else { return };
+        let (partitions, producers, topic) = (self.clone(), producers.clone(), topic.to_owned());
+        tokio::spawn(async move {
+            partitions.look_up(&producers, &topic).await;
+            tokio::time::sleep(BACKGROUND_PAUSE).await;
+            drop(turn);
+        });
+    }
+
+    async fn look_up(&self, producers: &Arc<Producers>, topic: &str) {
         let found = producers.partitions(topic, LOOK_UP_MAX).await;
         let mut topics = self.topics.lock();
-        let found = found.or_else(|| Some(topics.remove(topic)?.1)).unwrap_or_default();
+        let mut found = found.or_else(|| Some(topics.remove(topic)?.1)).unwrap_or_default();
+        found.sort_by_key(|partition| partition.id);
         if topics.len() >= TOPICS_MAX {
             topics.clear();
         }
@@ -57,7 +83,7 @@ impl Partitions {
     }
 
     /// `None` if the topic is not known, or if the record has no key and so may go anywhere.
-    pub fn of(&self, record: &Record<'_>, partitioner: Partitioner) -> Option<Partition> {
+    pub fn of(&self, record: &RecordAddress<'_>, partitioner: Partitioner) -> Option<Partition> {
         let topics = self.topics.lock();
         let (_, partitions) = topics.get(&*record.topic)?;
         let key = record.key.as_ref()?;
@@ -65,8 +91,7 @@ impl Partitions {
             Partitioner::Murmur2 => murmur2(key) & 0x7fff_ffff,
             Partitioner::Crc32 => crc32fast::hash(key),
         };
-        let id = i32::try_from(hash.checked_rem(partitions.len().try_into().ok()?)?).ok()?;
-        partitions.iter().find(|partition| partition.id == id).copied()
+        partitions.get((hash as usize).checked_rem(partitions.len())?).copied()
     }
 }
 

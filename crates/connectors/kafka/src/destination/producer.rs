@@ -28,9 +28,10 @@ use super::{
     not_queued,
     partitions::Partition,
     polled::PolledProducer,
-    receipt::{Tally, hand_over},
+    receipt::{Outcome, Ticket, hand_over},
     record::Record,
     runs::Runs,
+    sockets::Sockets,
 };
 use crate::{
     advertised::Advertised,
@@ -138,12 +139,23 @@ impl Link {
 }
 
 /// Receives the library's reports on its polling thread.
-#[derive(Clone)]
 pub(super) struct Reports {
     link: Arc<Link>,
     tokens: Option<Arc<Tokens>>,
     /// A fatal error is how the producer for runs stops at a gap, so it is not logged as one.
     is_for_runs: bool,
+    pub sockets: Sockets,
+}
+
+impl Reports {
+    fn new(link: &Arc<Link>, tokens: Option<&Arc<Tokens>>, is_for_runs: bool) -> Self {
+        Self { link: link.clone(), tokens: tokens.cloned(), is_for_runs, sockets: Sockets::default() }
+    }
+
+    /// The same for a further producer.
+    pub(super) fn for_another(&self) -> Self {
+        Self::new(&self.link, self.tokens.as_ref(), self.is_for_runs)
+    }
 }
 
 impl ClientContext for Reports {
@@ -159,18 +171,19 @@ impl ClientContext for Reports {
 
     fn error(&self, error: KafkaError, reason: &str) {
         match error.rdkafka_error_code().unwrap_or(RDKafkaErrorCode::Unknown) {
-            // A stopped run says nothing about why the cluster cannot be reached.
+            // Neither a stopped run nor a connection that we have ended says why the cluster cannot be reached.
             RDKafkaErrorCode::GaplessGuarantee => {}
+            _ if self.sockets.is_cut() => {}
             code => self.link.complain(code, &token::handle_error(self.tokens.as_deref(), code, reason)),
         }
     }
 }
 
 impl ProducerContext<NoCustomPartitioner> for Reports {
-    type DeliveryOpaque = Arc<Tally>;
+    type DeliveryOpaque = Box<Ticket>;
 
-    fn delivery(&self, result: &DeliveryResult<'_>, tally: Arc<Tally>) {
-        tally.count(match result {
+    fn delivery(&self, result: &DeliveryResult<'_>, ticket: Box<Ticket>) {
+        ticket.report(match result {
             // The library takes a record for stored when a later one is, and then has no offset for it. That is wrong if
             // the partition did not know the producer yet, because then it accepts any sequence number.
             Ok(message) if Offset::from_raw(message.offset()) == Offset::Invalid => {
@@ -256,7 +269,7 @@ impl Producers {
         let link = Arc::new(Link::default());
         let servers = config.cluster.bootstrap_servers.clone();
         let tokens = Tokens::of(&config.cluster, &Handle::current());
-        let reports = |is_for_runs| Reports { link: link.clone(), tokens: tokens.clone(), is_for_runs };
+        let reports = |is_for_runs| Reports::new(&link, tokens.as_ref(), is_for_runs);
         let batching = start(&native, reports(false), &servers)?;
         let runs = Runs::new(native.clone(), reports(true), config.settings.timeout);
         Ok(Self {
@@ -284,46 +297,48 @@ impl Producers {
         self.fingerprint
     }
 
-    /// Sends a record and waits for its outcome, until `deadline`.
-    pub(super) async fn send(self: &Arc<Self>, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
-        let outcome = self.doubts.end_with(record, self.send_in_batch_or_alone(record, deadline)).await;
-        if let Err(failed) = outcome
-            && failed.assigned
-        {
-            self.doubts.add(record, failed);
-        }
-        outcome
-    }
-
-    async fn send_in_batch_or_alone(
-        self: &Arc<Self>,
-        record: &Record<'_>,
-        deadline: Instant,
-    ) -> Result<(), Undelivered> {
-        if self.is_narrow(&record.topic) {
-            return self.send_alone(record, deadline).await;
-        }
-        match send_with(&self.batching, record, deadline).await {
-            Err(failed) if failed.blames_the_batch() => {
-                let outcome = self.send_alone(record, deadline).await;
-                if outcome.is_ok() {
-                    self.learn_narrow(&record.topic);
-                }
-                outcome
+    /// Sends records that need no order among them, and waits for their outcomes until `deadline`.
+    pub(super) async fn send(self: &Arc<Self>, records: &[&Record<'_>], deadline: Instant) -> Vec<Outcome> {
+        let outcomes = self.doubts.end_with(records, self.send_in_batches_or_alone(records, deadline)).await;
+        for (record, outcome) in records.iter().zip(&outcomes) {
+            if let Err(failed) = *outcome
+                && failed.assigned
+            {
+                self.doubts.add(record, failed);
             }
-            outcome => outcome,
         }
+        outcomes
     }
 
-    async fn send_alone(self: &Arc<Self>, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
+    async fn send_in_batches_or_alone(self: &Arc<Self>, records: &[&Record<'_>], deadline: Instant) -> Vec<Outcome> {
+        let (mut alone, together): (Vec<_>, Vec<_>) =
+            (0..records.len()).partition(|index| self.is_narrow(&records[*index].topic));
+        let chosen = |indexes: &[usize]| Vec::from_iter(indexes.iter().map(|index| (records[*index], None)));
+        let mut outcomes = vec![Err(Undelivered::TIMED_OUT); records.len()];
+        for (&index, outcome) in together.iter().zip(send_with(self.batching.get(), &chosen(&together), deadline).await)
+        {
+            alone.extend(outcome.is_err_and(Undelivered::blames_the_batch).then_some(index));
+            outcomes[index] = outcome;
+        }
+        if alone.is_empty() {
+            return outcomes;
+        }
+        for (&index, outcome) in alone.iter().zip(send_with(self.single().await, &chosen(&alone), deadline).await) {
+            if outcome.is_ok() && outcomes[index].is_err_and(Undelivered::is_too_large) {
+                self.learn_narrow(&records[index].topic);
+            }
+            outcomes[index] = outcome;
+        }
+        outcomes
+    }
+
+    /// The producer that sends each record in a batch of its own, unless it cannot be created.
+    async fn single(self: &Arc<Self>) -> Option<&PolledProducer> {
         if self.single.get().is_none() {
             let producers = self.clone();
             let _ = tokio::task::spawn_blocking(move || producers.start_single()).await;
         }
-        match self.single.get() {
-            Some(Some(single)) => send_with(single, record, deadline).await,
-            _ => Err(not_queued(RDKafkaErrorCode::CriticalSystemResource)),
-        }
+        self.single.get()?.as_ref()?.get()
     }
 
     /// Blocks like [`Producers::new`].
@@ -331,13 +346,9 @@ impl Producers {
         self.single.get_or_init(|| {
             let mut config = self.config.clone();
             config.set("batch.num.messages", "1").set("linger.ms", "0");
-            start(
-                &config,
-                Reports { link: self.link.clone(), tokens: self.tokens.clone(), is_for_runs: false },
-                &self.servers,
-            )
-            .inspect_err(|fault| tracing::warn!(%fault, "cannot create a second Kafka producer"))
-            .ok()
+            start(&config, Reports::new(&self.link, self.tokens.as_ref(), false), &self.servers)
+                .inspect_err(|fault| tracing::warn!(%fault, "cannot create a second Kafka producer"))
+                .ok()
         });
     }
 
@@ -479,7 +490,7 @@ impl Producers {
     }
 
     /// A setting of a topic, if the user may read it and the cluster tells it within `wait`.
-    pub(super) async fn setting(&self, topic: &str, name: &str, wait: Duration) -> Option<String> {
+    async fn setting(&self, topic: &str, name: &str, wait: Duration) -> Option<String> {
         // The library's admin client never asks for a token, so it could not log in.
         if self.tokens.is_some() {
             return None;
@@ -519,16 +530,21 @@ fn start(config: &ClientConfig, reports: Reports, servers: &str) -> Result<Nativ
         .map_err(|error| KafkaFault::Client { servers: servers.to_owned(), reason: reason_of(&error) })
 }
 
-/// Gives a record to a producer and waits for its outcome.
-async fn send_with(producer: &Native, record: &Record<'_>, deadline: Instant) -> Result<(), Undelivered> {
-    let producer = producer.get().ok_or(not_queued(RDKafkaErrorCode::CriticalSystemResource))?;
-    let outcome = async { hand_over(producer, std::slice::from_ref(record), None)?.wait(deadline).await };
-    outcome.await.map(drop).inspect_err(|_| {
-        // The library reports a fatal error under the code of its cause, so it has to be asked.
-        if producer.client().fatal_error().is_some() {
-            producer.context().link.give_up();
-        }
-    })
+/// Gives records to a producer and waits for their outcomes.
+async fn send_with(
+    producer: Option<&PolledProducer>,
+    records: &[(&Record<'_>, Option<i32>)],
+    deadline: Instant,
+) -> Vec<Outcome> {
+    let Some(producer) = producer else {
+        return vec![Err(not_queued(RDKafkaErrorCode::CriticalSystemResource)); records.len()];
+    };
+    let outcomes = hand_over(producer, records).wait(deadline).await;
+    // The library reports a fatal error under the code of its cause, so it has to be asked.
+    if outcomes.iter().any(Result::is_err) && producer.client().fatal_error().is_some() {
+        producer.context().link.give_up();
+    }
+    outcomes
 }
 
 async fn describe(config: ClientConfig, topic: &str, name: &str, wait: Duration) -> Option<String> {
@@ -562,7 +578,7 @@ mod tests {
 
     #[test]
     fn stopped_run_does_not_hide_why_the_cluster_is_unreachable() {
-        let reports = Reports { link: Arc::default(), tokens: None, is_for_runs: true };
+        let reports = Reports::new(&Arc::default(), None, true);
         reports.error(KafkaError::Global(RDKafkaErrorCode::BrokerTransportFailure), "Connection refused");
         reports.error(KafkaError::Global(RDKafkaErrorCode::GaplessGuarantee), "unable to satisfy gap-less guarantee");
         let text = reports.link.unreachable("kafka:9092", "no response").to_string();

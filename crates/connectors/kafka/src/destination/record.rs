@@ -23,12 +23,18 @@ pub(super) struct Record<'a> {
     headers: Vec<(&'a str, Cow<'a, str>)>,
 }
 
-impl<'a> Record<'a> {
-    /// Renders `delivery` for this destination. `declared` is the topic if it is always the same.
+/// What decides the partition of a record.
+pub(super) struct RecordAddress<'a> {
+    pub topic: Cow<'a, str>,
+    pub key: Option<Vec<u8>>,
+}
+
+impl<'a> RecordAddress<'a> {
+    /// `declared` is the topic if it is always the same.
     pub(super) fn of(
-        config: &'a DestinationConfig,
+        config: &DestinationConfig,
         declared: Option<&'a str>,
-        delivery: &'a Delivery,
+        delivery: &Delivery,
     ) -> Result<Self, KafkaFault> {
         let context = TemplateContext::from(delivery);
         let topic = match declared {
@@ -40,9 +46,21 @@ impl<'a> Record<'a> {
         }
         let key = delivery.routing_key.as_deref().unwrap_or(&config.settings.key);
         let key = key.render_key(&context).map_err(KafkaFault::MissingValue)?;
+        Ok(Self { topic, key: config.settings.key_format.encode(key).map_err(KafkaFault::InvalidKey)? })
+    }
+}
+
+impl<'a> Record<'a> {
+    /// Renders `delivery` for this destination. `declared` is the topic if it is always the same.
+    pub(super) fn of(
+        config: &'a DestinationConfig,
+        declared: Option<&'a str>,
+        delivery: &'a Delivery,
+    ) -> Result<Self, KafkaFault> {
+        let RecordAddress { topic, key } = RecordAddress::of(config, declared, delivery)?;
         Ok(Self {
             topic,
-            key: config.settings.key_format.encode(key).map_err(KafkaFault::InvalidKey)?,
+            key,
             lane: delivery.lane,
             payload: (delivery.format != Format::Absent).then_some(&delivery.payload),
             headers: headers_of(config, delivery),

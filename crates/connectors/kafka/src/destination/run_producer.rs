@@ -7,6 +7,9 @@
 //!     └─────────────────────┘ the library holds no record
 //! ```
 //!
+//! A drain first [ends the connections](super::sockets), which puts all records back into the library's queues. To
+//! discard one that is still in a request would be a fatal error.
+//!
 //! A drained producer keeps its id, so it can [fence its own late requests](super::doubts). Its next record skips the
 //! sequence numbers of the discarded ones. If the broker misses those, the library raises its epoch.
 //!
@@ -27,25 +30,34 @@ use rdkafka::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use super::{doubts::Doubts, not_queued, polled::PolledProducer, receipt::hand_over, record::Record};
+use super::{
+    doubts::Doubts,
+    not_queued,
+    polled::PolledProducer,
+    receipt::{Outcome, hand_over},
+    record::Record,
+};
 use crate::{client::DropElsewhere, fault::Undelivered};
 
-/// If the first record took longer, the others are not sent, because they may have expired or been cancelled meanwhile.
-const FIRST_RECORD_MAX: Duration = Duration::from_secs(1);
-/// After a time-out, the runs of healthy partitions get this time to leave. To discard a request that the library has built
-/// but not sent is a fatal error.
+/// If the first records took longer, the others are not sent, because they may have expired or been cancelled meanwhile.
+const FIRST_RECORDS_MAX: Duration = Duration::from_secs(1);
+/// After a time-out, the runs of healthy partitions get this time to end before their connections do.
 const GRACE: Duration = Duration::from_millis(200);
-/// The library retries a failed request after this pause. A drain must discard it first, as earlier records may be gone.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const DISCARD_EVERY: Duration = Duration::from_millis(5);
 /// This is longer than the library waits for any response.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
+
+/// Records with the same topic and key, in order.
+pub(super) struct Run<'a> {
+    pub first: &'a Record<'a>,
+    pub others: Vec<Record<'a>>,
+}
 
 type Shared = Arc<DropElsewhere<Native>>;
 
 enum State {
     Open(Shared),
-    /// It takes no records, discards those that wait, and waits for the requests in flight.
+    /// It takes no records, and discards those that it has.
     Draining,
     Stopped,
 }
@@ -92,61 +104,67 @@ impl RunProducer {
         record.size() <= self.batch_bytes
     }
 
-    /// Returns how many records are certainly stored. An error is that of `first`, and then no other one was sent.
-    pub async fn send(
-        self: &Arc<Self>,
-        first: &Record<'_>,
-        others: &[Record<'_>],
-        deadline: Instant,
-    ) -> Result<usize, Undelivered> {
+    /// Returns for each run how many records are certainly stored. An error is that of the first record, and then no other
+    /// one of that run was sent.
+    pub async fn send(self: &Arc<Self>, runs: &[Run<'_>], deadline: Instant) -> Vec<Result<usize, Undelivered>> {
         let began = Instant::now();
-        let partition = self.doubts.end_with(first, self.store(std::slice::from_ref(first), None, deadline)).await?;
-        let may_follow = !others.is_empty() && began.elapsed() < FIRST_RECORD_MAX;
-        let are_stored = may_follow && self.store(others, Some(partition), deadline).await.is_ok();
-        Ok(1 + if are_stored { others.len() } else { 0 })
+        let firsts = Vec::from_iter(runs.iter().map(|run| run.first));
+        let unassigned = Vec::from_iter(firsts.iter().map(|first| (*first, None)));
+        let partitions = self.doubts.end_with(&firsts, self.store(&unassigned, deadline)).await;
+        let may_follow = began.elapsed() < FIRST_RECORDS_MAX;
+        let mut others = Vec::new();
+        for (run, partition) in runs.iter().zip(&partitions).filter(|(_, first)| may_follow && first.is_ok()) {
+            others.extend(run.others.iter().map(|record| (record, partition.ok())));
+        }
+        let outcomes = if others.is_empty() { Vec::new() } else { self.store(&others, deadline).await };
+        let mut outcomes = outcomes.as_slice();
+        let stored = |(run, first): (&Run<'_>, Outcome)| {
+            first?;
+            let own = outcomes.split_off(..run.others.len().min(outcomes.len())).unwrap_or_default();
+            Ok(1 + own.iter().take_while(|outcome| outcome.is_ok()).count())
+        };
+        runs.iter().zip(partitions).map(stored).collect()
     }
 
-    async fn store(
-        self: &Arc<Self>,
-        records: &[Record<'_>],
-        partition: Option<i32>,
-        deadline: Instant,
-    ) -> Result<i32, Undelivered> {
+    /// A record has a partition if it follows the first one of its run.
+    async fn store(self: &Arc<Self>, records: &[(&Record<'_>, Option<i32>)], deadline: Instant) -> Vec<Outcome> {
         let receipt = match &*self.state.borrow() {
-            State::Open(native) => native.get().map(|native| hand_over(&native.0, records, partition)),
+            State::Open(native) => native.get().map(|native| hand_over(&native.0, records)),
             State::Draining | State::Stopped => None,
         };
-        let receipt = receipt.ok_or(not_queued(RDKafkaErrorCode::PurgeQueue))?;
+        let Some(receipt) = receipt else { return vec![Err(not_queued(RDKafkaErrorCode::PurgeQueue)); records.len()] };
         // A worker that loses its lease drops this future, and the library would keep the records for ever.
         let mut abandoned = StopOnDrop(Some(self));
-        let outcome = async { receipt?.wait(deadline).await }.await;
-        if let Err(failed) = outcome {
-            self.recover(records, failed).await;
+        let outcomes = receipt.wait(deadline).await;
+        let mut failures = Vec::new();
+        for ((record, partition), outcome) in records.iter().zip(&outcomes) {
+            // A first record whose topic is missing leaves nothing behind, and must not disturb the other topics.
+            if let Err(failed) = *outcome
+                && (partition.is_some() || failed.given_up || failed.may_blame_other_records())
+            {
+                self.doubts.add(record, failed);
+                failures.push(failed);
+            }
         }
+        self.recover(&failures).await;
         abandoned.0 = None;
-        outcome
+        outcomes
     }
 
-    async fn recover(self: &Arc<Self>, records: &[Record<'_>], failed: Undelivered) {
-        if failed.is_too_large() {
+    async fn recover(self: &Arc<Self>, failures: &[Undelivered]) {
+        if failures.iter().any(|failed| failed.is_too_large()) {
             self.next_batch_bytes.fetch_min(self.batch_bytes.div_ceil(4), Ordering::Relaxed);
         }
-        // A first record whose topic is missing leaves nothing behind, and must not disturb the other topics.
-        if records.len() == 1 && !failed.given_up && !failed.may_blame_other_records() {
-            return;
-        }
-        self.doubts.add(&records[0], failed);
         // Records are purged because of another failure, whose drain may be over already.
-        if failed.code == RDKafkaErrorCode::PurgeQueue {
-            return;
-        }
+        let own = failures.iter().filter(|failed| failed.code != RDKafkaErrorCode::PurgeQueue);
+        let Some(failed) = own.max_by_key(|failed| failed.given_up) else { return };
         let native = self.begin_drain();
         if failed.given_up {
             tokio::time::sleep(GRACE).await;
         }
         let Some(native) = native else { return };
         let batch_bytes = self.next_batch_bytes.load(Ordering::Relaxed);
-        tracing::info!(reason = %failed.code, batch_bytes, "a Kafka batch was interrupted; sending records one by one for a moment");
+        tracing::info!(reason = %failed.code, batch_bytes, "a Kafka batch was interrupted; sending the records of each key one by one for a moment");
         let producer = self.clone();
         if std::thread::Builder::new().name("kafka-drain".into()).spawn(move || producer.drain(native)).is_err() {
             self.stop();
@@ -168,13 +186,16 @@ impl RunProducer {
     /// Blocks until the library holds no record, and then opens or stops the producer.
     fn drain(&self, native: Shared) {
         let Some(Native(library)) = native.get() else { return self.stop() };
-        let began = Instant::now();
+        let (sockets, began) = (&library.context().sockets, Instant::now());
         while library.in_flight_count() > 0 {
             if self.has_stopped() || began.elapsed() > DRAIN_MAX {
                 return self.stop();
             }
-            // One broker's thread may hang in a lookup, which must not delay the purges of the others.
-            library.purge(PurgeConfig::default().queue().non_blocking());
+            // After a fatal error the library sends nothing more, and its requests in flight may still end well.
+            if library.client().fatal_error().is_some() || sockets.cut() {
+                // One broker's thread may hang in a lookup, which must not delay the purges of the others.
+                library.purge(PurgeConfig::default().queue().non_blocking());
+            }
             std::thread::sleep(DISCARD_EVERY);
         }
         // This waits for the earlier purges too, so that none of them meets a new run.
@@ -182,6 +203,7 @@ impl RunProducer {
         if library.client().fatal_error().is_some() {
             return self.stop();
         }
+        sockets.restore();
         self.state.send_modify(|state| {
             if matches!(state, State::Draining) {
                 *state = State::Open(native);

@@ -1,4 +1,4 @@
-//! Sends a run, which is several records of one key, without waiting for each of them.
+//! Sends runs, each of which is several records of one key, without waiting for each record.
 //!
 //! > A record is stored only if all earlier ones of its run are.
 //!
@@ -29,11 +29,11 @@ use super::{
     polled::PolledProducer,
     producer::{BATCH_BYTES, Reports},
     record::Record,
-    run_producer::{RETRY_PAUSE, RunProducer},
+    run_producer::RunProducer,
 };
 use crate::fault::reason_of;
 
-/// A run takes two round trips, so a shorter one would gain nothing.
+/// A run takes two round trips, so a request with only shorter ones would gain nothing.
 pub(super) const RUN_MIN: usize = 3;
 /// Whatever stopped a producer may stop the next one too, so that one starts after this pause.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
@@ -55,10 +55,9 @@ pub(super) struct Runs {
 
 impl Runs {
     pub fn new(mut config: ClientConfig, reports: Reports, timeout: Duration) -> Arc<Self> {
-        // A silent connection ends before our time-out, so that a drain finds no requests that wait for it.
+        // A silent connection ends before our time-out, so that its requests get a second chance.
         let response_max = (timeout * 2 / 3).clamp(RESPONSE_MIN, RESPONSE_MAX);
         config.set("socket.timeout.ms", response_max.as_millis().to_string());
-        config.set("retry.backoff.ms", RETRY_PAUSE.as_millis().to_string());
         config.set("delivery.timeout.ms", "0").set("enable.gapless.guarantee", "true");
         let batch_bytes = Arc::new(BATCH_BYTES.into());
         Arc::new(Self { config, reports, current: RwLock::default(), is_starting: false.into(), batch_bytes })
@@ -75,9 +74,11 @@ impl Runs {
         running.filter(|producer| producer.is_open()).cloned()
     }
 
-    /// The producer, if it has to send this record to fence an earlier one of the key.
-    pub fn in_doubt_about(&self, record: &Record<'_>) -> Option<Arc<RunProducer>> {
-        self.current.read().as_ref().filter(|producer| producer.doubts.has(record) && !producer.has_stopped()).cloned()
+    /// The producer, if it has to send one of these records to fence an earlier one of its key.
+    pub fn in_doubt_about(&self, records: &[&Record<'_>]) -> Option<Arc<RunProducer>> {
+        let current = self.current.read();
+        let running = current.as_ref().filter(|producer| !producer.has_stopped());
+        running.filter(|producer| records.iter().any(|record| producer.doubts.has(record))).cloned()
     }
 
     /// The lanes of the keys that the producer has yet to fence.
@@ -113,7 +114,8 @@ impl Runs {
     /// Blocks until the new producer has reached the cluster.
     fn start(&self, topic: &str) -> KafkaResult<RunProducer> {
         let (mut config, batch_bytes) = (self.config.clone(), self.batch_bytes.load(Ordering::Relaxed));
-        let native = PolledProducer::start(config.set("batch.size", batch_bytes.to_string()), self.reports.clone())?;
+        let native =
+            PolledProducer::start(config.set("batch.size", batch_bytes.to_string()), self.reports.for_another())?;
         native.client().fetch_metadata(Some(topic), CONNECT_MAX)?;
         Ok(RunProducer::new(native, batch_bytes, self.batch_bytes.clone()))
     }

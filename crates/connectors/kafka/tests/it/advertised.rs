@@ -97,7 +97,7 @@ async fn all_clients_recover(recovery_strategy: &str) {
     cluster.properties.push(("metadata.recovery.strategy".into(), recovery_strategy.into()));
     let [single, batched] = [(); 2].map(|()| KafkaDestination::new(destination(cluster.clone(), &outbound, TIMEOUT)));
     let run = Vec::from_iter((0..3).map(|n| Delivery { key: Some("k".into()), ..delivery(n) }));
-    let whole_run = || async { (batched.publish_run(&run[0], &run[1..]).await == Ok(3)).then_some(()) };
+    let whole_run = || async { (crate::runs::publish_run(&batched, &run).await == Ok(3)).then_some(()) };
 
     // Of this destination, only the producer for runs learns the wrong address. It starts only if that works at first.
     until("a record", || async { batched.publish(delivery(0)).await.ok() }).await;
@@ -109,7 +109,7 @@ async fn all_clients_recover(recovery_strategy: &str) {
     let consumer = KafkaSource::new(source(cluster, &unique("qb-"), &[&inbound], 50));
     let running = Running::start(Arc::new(consumer), FakeIntake::new());
     bounded("publish", single.publish(delivery(0))).await.unwrap_err();
-    until("a failed run", || async { batched.publish_run(&run[0], &run[1..]).await.err() }).await;
+    until("a failed run", || async { crate::runs::publish_run(&batched, &run).await.err() }).await;
 
     // To its clients, this looks like a restart with the right address.
     bootstrap.set(ProxyMode::Refuse);

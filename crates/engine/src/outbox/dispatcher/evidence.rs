@@ -21,7 +21,7 @@ impl Dispatcher {
     /// Records the result of a request.
     pub(super) fn record_request(&self, published: &Published, now: Instant) {
         let messages = || published.ids.iter().filter_map(|id| self.scheduler.message(*id));
-        let Some(first) = messages().next() else { return };
+        let Some(first) = self.scheduler.message(published.first) else { return };
         let (mut attempts, to) = (self.parts.attempts.lock(), first.destination);
         let group = self.scheduler.group_of(first);
         let directory = self.publishers[to].directory.as_deref();

@@ -86,8 +86,8 @@ pub struct Loaded {
     pub expires_at: Option<Instant>,
     /// The end of `batch.maxWait`, unless that had passed when the row was read.
     pub waits_until: Option<Instant>,
-    /// The hash of its URL, if that decides with which messages it can share a request.
-    pub url: u64,
+    /// A hash of its URL, or of the partitions of its key. Only messages with the same one share a request.
+    pub address: u64,
 }
 
 impl Loaded {

@@ -236,7 +236,7 @@ impl Scheduler {
     }
 
     pub fn published(&mut self, published: Published, now: Instant) {
-        let Some(destination) = self.message(published.ids[0]).map(|message| message.destination) else { return };
+        let Some(destination) = self.message(published.first).map(|message| message.destination) else { return };
         self.report_changes_of(destination, now, |it| {
             it.queues.published(published, &mut it.rng, now);
         });

@@ -120,6 +120,24 @@ impl Destination for Receiver {
         Ok(())
     }
 
+    async fn publish_runs(&self, runs: &[&[Delivery]]) -> Result<Vec<usize>, Fault> {
+        let outcomes = futures::future::join_all(runs.iter().map(|run| async {
+            self.publish(run[0].clone()).await?;
+            // The others follow only while their read is certain to be fresh.
+            let may_follow = run.len() > 2 && run[0].freshness.as_ref().is_some_and(|it| it.is_fresh());
+            Ok(if may_follow && self.publish_batch(run[1..].to_vec()).await.is_ok() { run.len() } else { 1 })
+        }));
+        let outcomes: Vec<Result<usize, Fault>> = outcomes.await;
+        if outcomes.iter().all(Result::is_err) {
+            outcomes[0].clone()?;
+        }
+        Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or(0)).collect())
+    }
+
+    fn partition_of(&self, delivery: &Delivery) -> u64 {
+        u64::from(delivery.lane % 3)
+    }
+
     async fn probe(&self) -> Result<(), Fault> {
         tokio::time::sleep(Duration::from_millis(2)).await;
         match self.world.away.lock().unwrap().get(self.name) {

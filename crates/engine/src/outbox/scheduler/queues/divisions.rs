@@ -108,13 +108,15 @@ impl Queues {
         for id in &published.unsent {
             self.divisions.marks.entry(*id).or_insert(Mark { max_messages, failures: 0, is_paused: false });
         }
+        self.divisions.mark(&published.failed, Mark { max_messages: 1, failures: 0, is_paused: false });
         let most = max_messages as f64;
         let (size, fault) = (&mut outlet.ready.group(id.group).request_size, published.fault());
         if fault.is_some_and(|fault| fault.class == Class::NotConnected) {
             return;
         }
         if fault.is_some_and(|fault| fault.is_too_large) {
-            let bytes = flight.size.bytes * count as u64 / (count + published.unsent.len()) as u64;
+            let all = count + published.failed.len() + published.unsent.len();
+            let bytes = flight.size.bytes * count as u64 / all as u64;
             // A message that is too large by itself explains the failures of the requests that it was in.
             outlet.learned_bytes = (count > 1).then_some((bytes / 2, now + SIZE_HOLDS_FOR));
         }

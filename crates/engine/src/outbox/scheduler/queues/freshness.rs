@@ -100,15 +100,16 @@ impl Queues {
         let wanted = per_request * requests.min(1 + ready.starts.at(now) as usize);
         // The rows that fit are spread over all keys, because a few keys may not have them.
         let spread = wanted.min(bytes.div_ceil(ready.row_bytes.max(1)) as usize).div_ceil(ready.len());
-        let is_per_key = outlet.limits_of(id).is_some_and(|batch| batch.is_per_key);
+        let is_per_key = outlet.limits_of(id).is_some() && outlet.batch_of(id).is_none();
         let batch_size = self.config.outbox.batch_size as usize;
         let per_key = if is_per_key { per_request.min(batch_size.div_ceil(requests)) } else { spread };
         let keys = if is_per_key { requests } else { messages + MISSES_MAX };
         for (queue, buffer) in listed.take(keys) {
-            let has_other_url = requests == 1 && buffer.url().zip(first.url()).is_some_and(|(own, first)| own != first);
+            let has_other_address =
+                requests == 1 && buffer.address().zip(first.address()).is_some_and(|(own, first)| own != first);
             row_bytes = buffer.row_bytes().unwrap_or(ready.row_bytes).clamp(1, max_bytes);
             let fitting = messages.min((bytes / row_bytes) as usize);
-            let rows = if fitting == 0 || has_other_url {
+            let rows = if fitting == 0 || has_other_address {
                 0
             } else if buffer.is_stale(now) {
                 needs.stale.push((queue.clone(), per_key.min(fitting)));

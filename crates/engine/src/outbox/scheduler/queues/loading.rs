@@ -1,6 +1,6 @@
 //! Turns the rows that were read from one queue into the messages of its buffer.
 
-use std::hash::BuildHasher;
+use std::{collections::BTreeSet, hash::BuildHasher};
 
 use foldhash::fast::FixedState;
 use queuebox_core::{message::OutboxRow, ports::outbox::FoundRow};
@@ -13,13 +13,16 @@ use super::{
 };
 use crate::outbox::{
     expiry::time_left,
-    publish::render,
+    publish::{partition_of, render},
     routing::Way,
     scheduler::{
         flow::{Cohort, Kind},
         message::{Holder, Loaded, QueueId, size},
     },
 };
+
+/// A key with this many messages shares no request, so their partitions need not be computed.
+const OWN_REQUEST_FROM: usize = 32;
 
 impl Queues {
     /// Gives a buffer the rows from the front of its queue. `is_cut` says that the queue may be longer than `rows`.
@@ -78,7 +81,21 @@ impl Queues {
             };
             read.messages.push(self.loaded(row, to, route, now));
         }
+        if self.outlets[to].sends_by_partition() {
+            self.address_by_partitions(to, &mut read.messages);
+        }
         read
+    }
+
+    /// Gives the messages of a key one address for all their partitions. So they stay in one request, and share it only
+    /// with keys that any outage would hold up as well.
+    fn address_by_partitions(&self, to: usize, messages: &mut [Loaded]) {
+        let partition = |it: &Loaded| partition_of(&self.outlets[to].config, &it.row, &self.config.routes[it.route]);
+        let address = match &*messages {
+            [first, ..] if messages.len() >= OWN_REQUEST_FROM => FixedState::default().hash_one(first.row.id),
+            _ => FixedState::default().hash_one(BTreeSet::from_iter(messages.iter().map(partition))),
+        };
+        messages.iter_mut().for_each(|message| message.address = address);
     }
 
     fn loaded(&self, row: OutboxRow, destination: usize, route: usize, now: Instant) -> Loaded {
@@ -91,8 +108,8 @@ impl Queues {
         let waits_until = wait.filter(|wait| row.attempt == 0 && !wait.is_zero()).map(|wait| now + wait);
         // The connector compares the real URLs again, so a collision only divides a request.
         let url = config.batch.as_ref().and_then(|batch| batch.url.as_ref());
-        let url = url.map_or(0, |url| FixedState::default().hash_one(render(url, &row)));
-        Loaded { bytes: size(&row), row: Box::new(row), destination, route, expires_at, waits_until, url }
+        let address = url.map_or(0, |url| FixedState::default().hash_one(render(url, &row)));
+        Loaded { bytes: size(&row), row: Box::new(row), destination, route, expires_at, waits_until, address }
     }
 
     /// Puts a buffer into the cohort of its first row, and returns that cohort with the bytes that the buffer may keep.

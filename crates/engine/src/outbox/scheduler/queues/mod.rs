@@ -3,7 +3,8 @@
 //! > A queue has one buffer at most. That buffer is read only while it has no waiting or started message, and its
 //! > messages are in one request at a time.
 //!
-//! Without `batch`, a request has one message. With `batch`, it can have the first messages of several buffers.
+//! Without `batch`, a request has one message. With `batch`, which is the default for Kafka, it can have
+//! the first messages of several buffers.
 //!
 //! ```text
 //!                                       ┌──────► Evaluating ──► removed    (only in the router)

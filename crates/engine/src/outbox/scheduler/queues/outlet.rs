@@ -3,7 +3,7 @@
 use queuebox_core::{
     message::{OutboxRow, Position},
     ports::endpoints::endpoint_of,
-    settings::BatchSettings,
+    settings::{BatchScope, BatchSettings},
 };
 use tokio::time::Instant;
 
@@ -88,9 +88,14 @@ impl Outlet {
         self.config.batch.as_ref().filter(|_| id.kind != Kind::Retry).map(|batch| &batch.settings)
     }
 
-    /// The same, if several keys share a request.
+    /// The same, if any keys share a request, so that it is worth waiting and reading until that is full.
     pub(super) fn batch_of(&self, id: Cohort) -> Option<&BatchSettings> {
-        self.limits_of(id).filter(|batch| !batch.is_per_key)
+        self.limits_of(id).filter(|batch| batch.scope == BatchScope::Destination)
+    }
+
+    /// Whether the keys of a partition share a request.
+    pub(super) fn sends_by_partition(&self) -> bool {
+        self.config.batch.as_ref().is_some_and(|batch| batch.settings.scope == BatchScope::Partition)
     }
 
     pub(super) fn lacks_memory(&self) -> bool {
@@ -119,11 +124,12 @@ impl Outlet {
     }
 
     pub(super) fn add_ready(&mut self, id: Cohort, queue: QueueId, goes_first: bool) {
-        let keys = &mut self.ready[id].to_publish;
+        let ready = &mut self.ready[id];
         if goes_first {
-            keys.push_front(queue)
+            ready.to_publish.push_front(queue);
         } else {
-            keys.push_back(queue)
+            ready.to_publish.push_back(queue);
+            ready.unsorted += 1;
         }
         self.flow.ask(id);
     }

@@ -18,9 +18,13 @@ const FURTHER_REQUESTS: f64 = 0.25;
 
 /// The result of a request.
 pub struct Published {
-    /// The messages of the request, in order. There is at least one.
+    /// The message that has begun the request, and has its permit.
+    pub first: Uuid,
+    /// The messages that have the `result`, in order. There is at least one.
     pub ids: Vec<Uuid>,
-    /// The messages that were left out at its end, for lack of time or memory.
+    /// Further messages that a broker has not taken. Each is sent alone next, to learn the reason.
+    pub failed: Vec<Uuid>,
+    /// The messages that were left out, for lack of time or memory, or because an earlier one has failed.
     pub unsent: Vec<Uuid>,
     /// The unsent messages were left out because the transforms take too long for so many messages.
     pub is_too_slow: bool,
@@ -51,7 +55,7 @@ impl Queues {
     /// Takes the result of a request.
     pub fn published(&mut self, published: Published, rng: &mut impl Rng, now: Instant) {
         let first_message = published.ids[0];
-        let Some(first) = self.started.get_mut(&first_message) else { return };
+        let Some(first) = self.started.get_mut(&published.first) else { return };
         let Some(flight) = first.flight.take() else { return };
         let Holder::Destination(to) = first.holder else { return };
         let took = now - first.published_at.unwrap_or(now);
@@ -99,7 +103,7 @@ impl Queues {
             };
             self.finish(id, outcome);
         }
-        published.unsent.into_iter().for_each(|id| self.finish(id, Outcome::Release));
+        published.failed.into_iter().chain(published.unsent).for_each(|id| self.finish(id, Outcome::Release));
     }
 
     /// Gives a started message its outcome. The next message follows a delivery at once: after a crash both are sent

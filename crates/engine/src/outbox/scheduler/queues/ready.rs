@@ -23,6 +23,8 @@ use crate::outbox::scheduler::{
 pub struct ReadyQueue {
     /// The keys whose next message can start. An entry may be out of date.
     pub to_publish: VecDeque<QueueId>,
+    /// How many keys have joined its end since it was sorted by partition.
+    pub unsorted: usize,
     /// The next message of these waits for its turn to be claimed.
     pub to_claim: VecDeque<QueueId>,
     /// All buffers of the cohort, and their size when they were read.

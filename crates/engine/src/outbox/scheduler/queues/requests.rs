@@ -1,6 +1,7 @@
 //! Fills a permit with messages, and sends them once they are claimed, if they must be.
 //!
 //! - A request begins with the message whose turn it is. With `batch`, it takes what is ready in the same cohort.
+//! - For a broker with partitions, it takes only the keys that go to the same ones.
 //! - Retries, probes and possible poison messages are sent alone.
 //! - Any message may crash the worker, so a request waits for all its [claims](super::claims). If one fails, the others are
 //!   released, and the request is [divided](super::divisions).
@@ -12,12 +13,13 @@ use std::{collections::VecDeque, time::Duration};
 use queuebox_core::{
     LaneSet, Uuid,
     ports::outbox::{FRESH_FOR, FoundRow, Outcome},
-    settings::BatchSettings,
+    settings::{BatchScope, BatchSettings},
 };
 use tokio::time::Instant;
 
 use super::{
     Effect, Queues,
+    buffers::KeyBuffer,
     claims::{Receiver, may_share_request, needs_claim},
     ready::{ReadyQueue, Sending},
 };
@@ -57,7 +59,7 @@ struct Terms {
     cohort: Cohort,
     max_messages: usize,
     max_bytes: u64,
-    url: u64,
+    address: u64,
     /// Messages of these lanes need a claim, so they cannot join a request that has none.
     without_lanes: LaneSet,
 }
@@ -99,6 +101,18 @@ impl Queues {
         until
     }
 
+    /// Puts the ready keys of each partition next to each other, so that a request finds them without a search.
+    ///
+    /// That happens only when the keys of the last sorting have left. So no partition can keep passing the others.
+    pub(super) fn sort_by_partition(&mut self, to: usize, id: Cohort) {
+        let outlet = &mut self.outlets[to];
+        if outlet.sends_by_partition() && outlet.ready[id].unsorted >= outlet.ready[id].to_publish.len() {
+            let keys = outlet.ready[id].to_publish.make_contiguous();
+            keys.sort_by_cached_key(|queue| self.buffers.get(queue).and_then(KeyBuffer::address));
+            outlet.ready[id].unsorted = 0;
+        }
+    }
+
     /// Starts the next message of a queue, and those that go out with it.
     pub(super) fn begin_request(
         &mut self,
@@ -118,13 +132,13 @@ impl Queues {
             self.outlets[to].flow.finish(permit, None);
             return;
         };
-        let url = first.url;
+        let address = first.address;
         let size = Sending { buffers: 1, bytes: first.bytes };
         let mut draft = Draft { to, ids: vec![id], size, claimed: 0, read_at };
         self.start_message(queue.clone(), row, Stage::Claim);
         if let Some((max_messages, max_bytes)) = self.request_limits(to, cohort, id, now).filter(|_| !is_alone) {
             let without_lanes = if is_claimed { LaneSet::EMPTY } else { in_recovery };
-            self.fill(&mut draft, Terms { cohort, max_messages, max_bytes, url, without_lanes }, &queue, now);
+            self.fill(&mut draft, Terms { cohort, max_messages, max_bytes, address, without_lanes }, &queue, now);
         }
         let flight = self.outlets[to].begin_flight(permit, position, draft.size, now);
         self.started.entry(id).and_modify(|first| first.flight = Some(flight));
@@ -142,13 +156,17 @@ impl Queues {
         self.add_from_queue(draft, &mut terms, first, 1, now);
         let to = draft.to;
         let id = terms.cohort;
+        let misses_max = match self.outlets[to].limits_of(id).map(|batch| batch.scope) {
+            Some(BatchScope::Destination) => MISSES_MAX,
+            Some(BatchScope::Partition) => 1,
+            Some(BatchScope::Key) | None => return,
+        };
         let lists: [fn(&mut ReadyQueue) -> &mut VecDeque<QueueId>; 2] =
             [|it| &mut it.to_claim, |it| &mut it.to_publish];
         for list in lists {
             let mut missed = Vec::new();
             while draft.ids.len() < terms.max_messages
-                && self.outlets[to].batch_of(id).is_some()
-                && missed.len() < MISSES_MAX
+                && missed.len() < misses_max
                 && let Some(queue) = list(&mut self.outlets[to].ready[id]).pop_front()
             {
                 let Some(buffer) = self.listed(&queue, to, id) else { continue };
@@ -181,7 +199,7 @@ impl Queues {
             let route = &self.config.routes[next.route];
             let fits = draft.ids.len() < most
                 && draft.size.bytes + next.bytes <= terms.max_bytes
-                && next.url == terms.url
+                && next.address == terms.address
                 && !next.has_expired(now)
                 && !self.started.contains_key(&next.row.id)
                 && outlet.cohort_of(&next.row, route, Some(terms.cohort)) == terms.cohort;

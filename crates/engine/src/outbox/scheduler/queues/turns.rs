@@ -90,6 +90,8 @@ impl Queues {
             return Err(Delay::Other);
         } else if self.fills_request(to, id, now) {
             return Err(Delay::Reading);
+        } else {
+            self.sort_by_partition(to, id);
         }
         // The number of keys at the front of `to_claim` that cannot be claimed now.
         let mut passed = 0;

@@ -84,7 +84,7 @@ struct Rows {
 #[derive(Clone, Copy)]
 struct Sample {
     average_bytes: u64,
-    first_url: u64,
+    first_address: u64,
 }
 
 /// What a read has brought for one buffer.
@@ -178,8 +178,10 @@ impl KeyBuffer {
             // A key that uses up its rows before they are stale gets more and more of them.
             self.rows_wanted = self.rows_wanted.saturating_mul(2);
         }
-        self.sample =
-            read.messages.first().map(|first| Sample { average_bytes: bytes / count as u64, first_url: first.url });
+        self.sample = read
+            .messages
+            .first()
+            .map(|first| Sample { average_bytes: bytes / count as u64, first_address: first.address });
         self.position = position;
         self.refusal = None;
         let waiting = read.messages.into();
@@ -398,9 +400,9 @@ impl KeyBuffer {
         self.sample.map(|sample| sample.average_bytes)
     }
 
-    /// The hash of the URL of the first row of the last read.
-    pub fn url(&self) -> Option<u64> {
-        self.sample.map(|sample| sample.first_url)
+    /// The [address](Loaded::address) of the first row of the last read.
+    pub fn address(&self) -> Option<u64> {
+        self.sample.map(|sample| sample.first_address)
     }
 
     pub fn rows_wanted(&self) -> usize {
