@@ -67,6 +67,11 @@ pub(crate) fn hide(row: &mut HistoryRow) {
     }
 }
 
+fn hide_in_entry(entry: &mut HistoryEntry) {
+    hide(&mut entry.row);
+    entry.failed_attempts = entry.failed_attempts.as_deref().map(hide_attempts);
+}
+
 /// Does the same for each line of the column `failed_attempts`. Successes, and the remains of cut lines, have no error.
 pub(crate) fn hide_attempts(column: &str) -> String {
     let line = |line: &str| match serde_json::from_str::<FailedAttempt>(line) {
@@ -107,11 +112,14 @@ impl MessageHistory for WithHiddenErrors {
 
     async fn entry(&self, table: Scope, id: Uuid, payload_max: u64) -> Result<Option<HistoryEntry>, Fault> {
         let mut entry = self.0.entry(table, id, payload_max).await?;
-        if let Some(entry) = &mut entry {
-            hide(&mut entry.row);
-            entry.failed_attempts = entry.failed_attempts.as_deref().map(hide_attempts);
-        }
+        entry.iter_mut().for_each(hide_in_entry);
         Ok(entry)
+    }
+
+    async fn small_entries(&self, table: Scope, ids: &[Uuid], payload_max: u64) -> Result<Vec<HistoryEntry>, Fault> {
+        let mut entries = self.0.small_entries(table, ids, payload_max).await?;
+        entries.iter_mut().for_each(hide_in_entry);
+        Ok(entries)
     }
 
     async fn newest(

@@ -36,6 +36,7 @@ mod health;
 mod hidden_errors;
 mod late;
 pub mod pause;
+mod read_ahead;
 pub mod replay;
 mod scrape;
 mod startup_router;

@@ -19,7 +19,7 @@ use queuebox_core::{
     message::OutboxRow,
     ports::{
         MessageHistory, Scope,
-        history::{Direction, HistoryFilter, HistoryRow},
+        history::{Direction, ENTRIES_MAX, HistoryEntry, HistoryFilter, HistoryRow},
     },
 };
 use queuebox_engine::outbox::preview::Preview;
@@ -29,6 +29,7 @@ pub use self::{
     changes::{Change, Kind, Values},
     lines::Lines,
 };
+use crate::read_ahead::ReadAhead;
 
 /// This many messages are read and compared at the same time.
 const CONCURRENCY: usize = 8;
@@ -136,24 +137,37 @@ impl Comparison {
     ) -> Result<Report, Fault> {
         // Neither version would read a larger one.
         let payload_max = self.old.relay.outbox.max_payload_bytes.max(self.new.relay.outbox.max_payload_bytes);
-        let compare = |id| async move {
+        let compare = |(id, of_old, of_new)| async move {
             // A row may have been deleted since it was listed.
-            let Some(entry) = old.entry(Scope::Outbox, id, payload_max).await? else { return Ok(None) };
-            let other = if let Some(new) = new {
-                new.entry(Scope::Outbox, id, payload_max).await?
-            } else {
-                Some(entry.clone())
-            };
+            let Some(message) = entry(old, id, of_old, payload_max).await? else { return Ok(None) };
+            let other =
+                if let Some(new) = new { entry(new, id, of_new, payload_max).await? } else { Some(message.clone()) };
             let Some(other) = other else { return Ok(None) };
-            self.compare(entry.into_message(), other.into_message()).await.map(Some)
+            self.compare(message.into_message(), other.into_message()).await.map(Some)
         };
-        let mut verdicts = stream::iter(newest_messages(old, limit).await?).map(compare).buffered(CONCURRENCY);
         let mut report = Report::default();
-        while let Some(verdict) = verdicts.next().await {
-            verdict?.into_iter().for_each(|verdict| report.add(verdict));
+        for ids in newest_messages(old, limit).await?.chunks(ENTRIES_MAX) {
+            let read = |history| ReadAhead::read(history, Scope::Outbox, ids.to_vec(), payload_max);
+            let mut of_old = read(old).await;
+            let mut of_new = if let Some(new) = new { read(new).await } else { ReadAhead::default() };
+            let messages = Vec::from_iter(ids.iter().map(|id| (*id, of_old.take(*id), of_new.take(*id))));
+            let mut verdicts = stream::iter(messages).map(compare).buffered(CONCURRENCY);
+            while let Some(verdict) = verdicts.next().await {
+                verdict?.into_iter().for_each(|verdict| report.add(verdict));
+            }
         }
         Ok(report)
     }
+}
+
+/// Reads a row, unless it was `read` ahead.
+async fn entry(
+    history: &dyn MessageHistory,
+    id: Uuid,
+    read: Option<HistoryEntry>,
+    payload_max: u64,
+) -> Result<Option<HistoryEntry>, Fault> {
+    if read.is_some() { Ok(read) } else { history.entry(Scope::Outbox, id, payload_max).await }
 }
 
 /// The id of one row for each message. A copy stands for its original if that is not among the rows.

@@ -138,9 +138,13 @@ impl Entry {
         table: Scope,
         id: Uuid,
     ) -> Result<Option<Self>, Fault> {
-        let Some(mut entry) = history.entry(table, id, 0).await? else { return Ok(None) };
-        entry.omitted.payload_bytes = None;
-        Ok(Some(Self { entry, children: Vec::new(), is_payload_hidden: true, _permit: None }))
+        Ok(history.entry(table, id, 0).await?.map(|entry| Self::small(entry, true)))
+    }
+
+    /// A row without its children that needs no permit.
+    pub(super) fn small(mut entry: HistoryEntry, is_payload_hidden: bool) -> Self {
+        entry.omitted.payload_bytes.take_if(|_| is_payload_hidden);
+        Self { entry, children: Vec::new(), is_payload_hidden, _permit: None }
     }
 
     async fn with_children(mut self, history: &dyn MessageHistory, table: Scope) -> Result<Self, Fault> {

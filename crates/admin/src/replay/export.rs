@@ -1,4 +1,4 @@
-//! Writes messages as JSON Lines, oldest first. It holds one payload at a time, however many there are.
+//! Writes messages as JSON Lines, oldest first. It holds one large payload at a time, however many there are.
 
 use std::{sync::Arc, vec};
 
@@ -19,6 +19,7 @@ use super::{
     routing::Rerouting,
     walk::{add_copies, shown_rows},
 };
+use crate::read_ahead::ReadAhead;
 
 /// What to export.
 pub struct Export {
@@ -49,6 +50,7 @@ pub struct Line {
 struct Scan {
     export: Export,
     page: vec::IntoIter<HistoryRow>,
+    ahead: ReadAhead,
     /// `None` until the first line is asked for.
     pages: Option<Pages>,
     /// The preview that the request confirms. It is read together with the first line.
@@ -65,6 +67,7 @@ impl Export {
         let scan = Scan {
             export: self,
             page: Vec::new().into_iter(),
+            ahead: ReadAhead::default(),
             pages: None,
             shown: None,
             written: 0,
@@ -98,9 +101,17 @@ impl Scan {
             if !is_shown || !matcher.matches_list(history.as_ref(), &mut rerouting, &row).await? {
                 continue;
             }
+            let payload_max = if *with_payloads { MemoryLimit::current().shown_max() } else { 0 };
+            if !self.ahead.was_asked_for(row.id) {
+                let next = self.page.as_slice().iter().filter(|row| matcher.matches(row)).map(|row| row.id);
+                self.ahead =
+                    ReadAhead::read(history.as_ref(), *table, [row.id].into_iter().chain(next), payload_max).await;
+            }
             // It may have been replayed or deleted since its page was read.
-            let entry = if *with_payloads {
-                Entry::read(history.as_ref(), *table, row.id, MemoryLimit::current().shown_max()).await?
+            let entry = if let Some(entry) = self.ahead.take(row.id) {
+                Some(Entry::small(entry, !*with_payloads))
+            } else if *with_payloads {
+                Entry::read(history.as_ref(), *table, row.id, payload_max).await?
             } else {
                 Entry::read_without_payload(history.as_ref(), *table, row.id).await?
             };

@@ -603,3 +603,19 @@ pub async fn search_finds_what_people_know<H: StoreHarness>() {
         assert_eq!(result.rows.len(), if text == "github" { 2 } else { 1 });
     }
 }
+
+/// They are the same as when each is read alone. Large headers are left out.
+pub async fn small_entries_are_read_together<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let headers = super::world::literal(&format!(r#"{{"a": "{}"}}"#, "x".repeat(20_000)));
+    let large = [Insert::default().payload_of(20_000), Insert::default().with("headers", headers)];
+    let ids = w.insert_all([Insert::key("k"), Insert::default()].into_iter().chain(large)).await;
+    let mut entries = w.store.small_entries(Scope::Outbox, &ids[1..], 1_000).await.unwrap();
+    entries.sort_by_key(|entry| entry.row.sequence);
+    assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.row.id)), ids[1..3]);
+    for entry in entries {
+        let alone = w.store.entry(Scope::Outbox, entry.row.id, 1_000).await.unwrap().unwrap();
+        assert_eq!(format!("{entry:?}"), format!("{alone:?}"));
+    }
+    assert!(w.store.small_entries(Scope::Inbox, &ids, 1_000).await.unwrap().is_empty());
+}

@@ -168,6 +168,11 @@ pub fn headers_max(payload_max: u64) -> u64 {
     (payload_max / 16).max(crate::headers::BYTES_MAX as u64)
 }
 
+/// The most rows of [`MessageHistory::small_entries`].
+pub const ENTRIES_MAX: usize = 200;
+/// The most bytes of the payload and of the headers of each of them.
+pub const SMALL_ENTRY: u64 = 16 << 10;
+
 /// A row with payload and headers, both as JSON text.
 #[derive(Debug, Clone)]
 pub struct HistoryEntry {
@@ -445,6 +450,12 @@ pub trait MessageHistory: Send + Sync + 'static {
 
     /// One row with its content. Of a payload above `payload_max` and headers above [`headers_max`], only the size is read.
     async fn entry(&self, table: Scope, id: Uuid, payload_max: u64) -> Result<Option<HistoryEntry>, Fault>;
+
+    /// [`entry`](Self::entry) for up to [`ENTRIES_MAX`] rows in one statement, in any order. A store may leave out any row,
+    /// and does so if its headers have more than [`SMALL_ENTRY`] bytes. `payload_max` must not be more than that either.
+    async fn small_entries(&self, _table: Scope, _ids: &[Uuid], _payload_max: u64) -> Result<Vec<HistoryEntry>, Fault> {
+        Ok(Vec::new())
+    }
 
     /// The newest rows in one of `states`, or in any if that is empty, each with its place. [`search`](Self::search) reads
     /// them. A store whose indexes have another order than that of pages uses that one.

@@ -74,7 +74,7 @@ pub(super) fn has_state(table: Scope, states: &[State]) -> String {
 }
 
 /// Returns what follows a column that must hold one of `ids`, and its values.
-fn among_ids(dialect: Dialect, ids: &[Uuid]) -> (String, Vec<Value>) {
+pub(super) fn among_ids(dialect: Dialect, ids: &[Uuid]) -> (String, Vec<Value>) {
     let list = match dialect {
         Dialect::Postgres => "= ANY ({?}::uuid[])",
         Dialect::Sqlite => "IN (SELECT value FROM json_each({?}))",

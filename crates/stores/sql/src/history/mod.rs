@@ -21,7 +21,7 @@ use queuebox_core::{
 
 pub use self::{
     edit::edit,
-    pages::{entry, page, place, row_columns, select, selection},
+    pages::{entry, page, place, row_columns, select, selection, small_entries},
     replay::{requeue, set_destinations},
 };
 use crate::{portable::Portable, refresh::Refresh};

@@ -6,8 +6,8 @@ use queuebox_core::{
     ports::{
         Scope,
         history::{
-            Direction, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, Select, Selected, headers_max,
-            listed_error_max,
+            Direction, HistoryCursor, HistoryEntry, HistoryFilter, HistoryRow, Place, SMALL_ENTRY, Select, Selected,
+            headers_max, listed_error_max,
         },
     },
 };
@@ -152,18 +152,39 @@ pub async fn entry<S: HistoryStore>(
     payload_max: u64,
 ) -> Result<Option<HistoryEntry>, Fault> {
     find_new_columns(store).await?;
+    let mut statement = select_entries::<S>(table, payload_max, "");
+    statement.push::<S>(&format!("{} = {{?}}", column(table, "id")), [Value::Id(id)]);
+    Ok(store.rows(Entries { payload_max }, statement.run_as(Execution::Prepared)).await?.pop())
+}
+
+/// Implements [`MessageHistory::small_entries`](queuebox_core::ports::MessageHistory::small_entries).
+pub async fn small_entries<S: HistoryStore>(
+    store: &S,
+    table: Scope,
+    ids: &[Uuid],
+    payload_max: u64,
+) -> Result<Vec<HistoryEntry>, Fault> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    find_new_columns(store).await?;
+    let (_, alias) = name_and_alias(table);
+    let mut statement = select_entries::<S>(table, payload_max, &format!("{{by_ids {alias}}}"));
+    let (id, headers, (list, values)) =
+        (column(table, "id"), column(table, "headers"), filter::among_ids(S::DIALECT, ids));
+    statement.push::<S>(&format!("{id} {list} AND COALESCE({{document_size {headers}}}, 0) <= {SMALL_ENTRY}"), values);
+    store.rows(Entries { payload_max }, statement).await
+}
+
+/// Returns the statement for entries, up to its condition.
+fn select_entries<S: HistoryStore>(table: Scope, payload_max: u64, index_hint: &str) -> Statement {
     let (name, alias) = name_and_alias(table);
     let row = row_columns::<S>(table, 1);
     let details = if table == Scope::Outbox { OUTBOX_DETAILS } else { INBOX_DETAILS };
     let content = fill(CONTENT, &[("t", alias)]);
-    let text = format!(
-        "SELECT {row},{content}{details}  FROM {name} {alias} {{committed}} WHERE {} = {{?}}",
-        column(table, "id")
-    );
+    let text = format!("SELECT {row},{content}{details}  FROM {name} {alias} {index_hint}{{committed}} WHERE ");
     let number = |bytes: u64| Value::Number(i64::try_from(bytes).unwrap_or(i64::MAX));
-    let values = [number(payload_max), number(payload_max), number(headers_max(payload_max)), Value::Id(id)];
-    let statement = Statement::new::<S>(&text, values).run_as(Execution::Prepared);
-    Ok(store.rows(Entries { payload_max }, statement).await?.pop())
+    Statement::new::<S>(&text, [number(payload_max), number(payload_max), number(headers_max(payload_max))])
 }
 
 /// Returns the query for up to `limit` [places](place) of rows, in the order of their first delivery.

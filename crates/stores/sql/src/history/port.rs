@@ -40,6 +40,10 @@ macro_rules! impl_message_history {
                     $crate::history::entry(self, table, id, payload_max).await
                 }
 
+                async fn small_entries(&self, table: ports::Scope, ids: &[Id], payload_max: u64) -> Outcome<Vec<history::HistoryEntry>> {
+                    $crate::history::small_entries(self, table, ids, payload_max).await
+                }
+
                 async fn requeue(&self, table: ports::Scope, ids: &[Id], states: &[message::State]) -> Outcome<Vec<Id>> {
                     $crate::history::requeue(self, table, ids, states).await
                 }
