@@ -24,11 +24,13 @@ use crate::causes::{self, Cause};
 pub(super) async fn section(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
     let mut lines = Vec::new();
     let statuses = crate::status::sources(&console.parts, state, causes, &[]);
+    let mut all_waiting = Unfinished::new(console, state, State::Pending).await;
+    let mut all_dead = Unfinished::new(console, state, State::Dead).await;
     for (manifest, own) in console.parts.relay.sources.iter().zip(statuses) {
         let events = causes::sources::events_of_relay(manifest, state);
         let source = SourceStatus { messages: events.counts, lag: events.lag, ..own };
-        let waiting = unfinished(console, state, manifest, State::Pending).await;
-        let dead = unfinished(console, state, manifest, State::Dead).await;
+        let waiting = all_waiting.of(manifest).await;
+        let dead = all_dead.of(manifest).await;
         lines.push(line(&source, causes, waiting.as_deref(), dead.as_deref()));
     }
     html! {
@@ -44,22 +46,47 @@ pub(super) async fn section(console: &Console, state: &WorkerState, causes: &[Ca
     }
 }
 
-/// Counts the waiting or the dead messages of a Source in both tables. `None` if they were not counted.
-async fn unfinished(console: &Console, state: &WorkerState, source: &checked::Source, kind: State) -> Option<String> {
-    let backlog = &state.backlog;
-    backlog.counted_at?;
-    let own = backlog.inbox.iter().filter(|it| it.source == source.name);
-    let (in_inbox, in_outbox, states) = match kind {
-        State::Dead => (own.map(|it| it.dead).sum(), backlog.outbox.dead, vec![State::Dead]),
-        _ => (own.map(|it| it.pending).sum(), backlog.outbox.pending, vec![State::Pending, State::Processing]),
-    };
-    if in_outbox == 0 || source.settings.consumption != Consumption::Push {
-        return Some(counted(in_inbox));
+/// Counts the waiting or the dead messages of each Source in both tables.
+struct Unfinished<'a> {
+    console: &'a Console,
+    state: &'a WorkerState,
+    kind: State,
+    /// The forwarded rows of the outbox whose Source is not known yet, and whether there may be more. `None` if the search
+    /// has failed. Usually there are none, so one search stands for those of all Sources.
+    in_outbox: Option<(usize, bool)>,
+}
+
+impl<'a> Unfinished<'a> {
+    async fn new(console: &'a Console, state: &'a WorkerState, kind: State) -> Self {
+        let mut unfinished = Self { console, state, kind, in_outbox: Some((0, false)) };
+        let all = if kind == State::Dead { state.backlog.outbox.dead } else { state.backlog.outbox.pending };
+        if all > 0 && console.parts.relay.sources.iter().any(|it| it.settings.consumption == Consumption::Push) {
+            unfinished.in_outbox = unfinished.search(None).await;
+        }
+        unfinished
     }
-    let search = Search { states, window: WAITING_MAX, limit: WAITING_MAX, ..forwarded_from(Some(&source.name)) };
-    let found = console.parts.history.search(Scope::Outbox, &search).await.ok()?;
-    let rows = in_inbox + found.rows.len() as u64;
-    Some(if found.next.is_some() { format!("{}+", number(rows)) } else { counted(rows) })
+
+    async fn search(&self, source: Option<&str>) -> Option<(usize, bool)> {
+        let states = if self.kind == State::Dead { vec![State::Dead] } else { vec![State::Pending, State::Processing] };
+        let search = Search { states, window: WAITING_MAX, limit: WAITING_MAX, ..forwarded_from(source) };
+        let found = self.console.parts.history.search(Scope::Outbox, &search).await.ok()?;
+        Some((found.rows.len(), found.next.is_some()))
+    }
+
+    /// `None` if they were not counted.
+    async fn of(&mut self, source: &checked::Source) -> Option<String> {
+        self.state.backlog.counted_at?;
+        let own = self.state.backlog.inbox.iter().filter(|it| it.source == source.name);
+        let in_inbox = own.map(|it| if self.kind == State::Dead { it.dead } else { it.pending }).sum();
+        if source.settings.consumption != Consumption::Push {
+            return Some(counted(in_inbox));
+        }
+        let (left, is_cut) = self.in_outbox?;
+        let forwarded = if left == 0 { 0 } else { self.search(Some(&source.name)).await?.0 };
+        self.in_outbox = Some((left.saturating_sub(forwarded), is_cut));
+        let rows = in_inbox + forwarded as u64;
+        Some(if is_cut { format!("{}+", number(rows)) } else { counted(rows) })
+    }
 }
 
 fn line(source: &SourceStatus, causes: &[Cause], waiting: Option<&str>, dead: Option<&str>) -> Markup {
