@@ -2651,7 +2651,9 @@ spec:
                     minimum: 1
                     type: integer
                   maxInFlight:
-                    description: Messages that a worker delivers at the same time. Default 512.
+                    description: >-
+                      Messages that a worker delivers at the same time. A batch counts as one.
+                      Default 512.
                     type: integer
                     maximum: 100000
                     minimum: 1
@@ -4315,8 +4317,8 @@ spec:
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
               batch:
                 description: >-
-                  Sends several messages in one HTTP request, or several of a key together to
-                  Kafka or Pub/Sub. {} uses the defaults.
+                  Sends several messages in one request to HTTP, Kafka or Pub/Sub. {} uses the
+                  defaults. Kafka has it by default, unless limits has a rate or maxInFlight.
                 x-kubernetes-validations:
                 - message: maxWait must be at most 5s
                   rule: "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')"
@@ -9307,7 +9309,7 @@ spec:
                         - name
                     type: object
                   prefetchCount:
-                    description: Largest number of unacknowledged messages. Default 10.
+                    description: Largest number of unacknowledged messages. Default 100.
                     type: integer
                     maximum: 65535
                     minimum: 1

@@ -67,8 +67,8 @@ spec:
                       ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
               batch:
                 description: >-
-                  Sends several messages in one HTTP request, or several of a key together to
-                  Kafka or Pub/Sub. {} uses the defaults.
+                  Sends several messages in one request to HTTP, Kafka or Pub/Sub. {} uses the
+                  defaults. Kafka has it by default, unless limits has a rate or maxInFlight.
                 x-kubernetes-validations:
                 - message: maxWait must be at most 5s
                   rule: "!has(self.maxWait) || self.maxWait.contains('d') || duration(self.maxWait) <= duration('5s')"

@@ -2655,7 +2655,9 @@ spec:
                     minimum: 1
                     type: integer
                   maxInFlight:
-                    description: Messages that a worker delivers at the same time. Default 512.
+                    description: >-
+                      Messages that a worker delivers at the same time. A batch counts as one.
+                      Default 512.
                     type: integer
                     maximum: 100000
                     minimum: 1

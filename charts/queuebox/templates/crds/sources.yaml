@@ -2560,7 +2560,7 @@ spec:
                         - name
                     type: object
                   prefetchCount:
-                    description: Largest number of unacknowledged messages. Default 10.
+                    description: Largest number of unacknowledged messages. Default 100.
                     type: integer
                     maximum: 65535
                     minimum: 1

@@ -162,7 +162,7 @@ pub struct RabbitMqSourceSpec {
     /// Queue to read.
     #[schemars(length(min = 1, max = 255))]
     pub queue_name: String,
-    /// Largest number of unacknowledged messages. Default 10.
+    /// Largest number of unacknowledged messages. Default 100.
     #[schemars(range(min = 1, max = 65535))]
     pub prefetch_count: Option<u32>,
     /// One lets one worker at a time read, which keeps the order of the broker. All lets all workers read, in any
@@ -218,7 +218,7 @@ impl SourceDefinition for RabbitMqSource {
             settings: SourceSettings {
                 queue: spec.queue_name.clone(),
                 readers: spec.readers.unwrap_or(Readers::One),
-                prefetch: spec.prefetch_count.and_then(|count| u16::try_from(count).ok()).unwrap_or(10),
+                prefetch: spec.prefetch_count.and_then(|count| u16::try_from(count).ok()).unwrap_or(100),
                 declare_queue: spec.declare_queue.unwrap_or(false),
                 is_stream: spec.stream.unwrap_or(false),
             },
