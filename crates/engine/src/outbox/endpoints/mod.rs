@@ -58,7 +58,7 @@ const CACHED_FOR: Duration = Duration::from_millis(1_500);
 const CHARACTERS_MAX: usize = 255;
 /// The copies of one message share a lane and are read past each other, so many more would delay other tenants.
 const SUBSCRIBERS_MAX: usize = 2_500;
-/// One statement makes all copies of a message, and other messages cannot be routed meanwhile.
+/// One statement makes all copies of a message, and other large messages wait for it.
 const COPIED_BYTES_MAX: u64 = 128 << 20;
 const NOT_FOUND: &str = "its endpoint was deleted, or belongs to another tenant now";
 const NEVER_FOUND: &str = "this worker has found neither its endpoint nor any other; check the table and the tenant of \

@@ -51,6 +51,29 @@ async fn a_small_message_passes_those_whose_copies_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn small_messages_are_routed_while_a_large_one_is_copied() {
+    let customers = Customers::new();
+    customers.database.payload.set(payload_of(100_000)).unwrap();
+    customers.database.topic_of_payload.set("large").unwrap();
+    (1..=500).for_each(|id| customers.add(id, "large", "well", None));
+    customers.add(0, "small", "well", None);
+    let mut slow = line(&customers.database, Weather { lists_writers: true, ..Weather::CALM });
+    slow.copy_takes = SECOND / 100;
+    let _worker = customers.start(slow, 0, 86_400 * SECOND, |_| {});
+    sleep(5 * SECOND).await;
+    (0..2).for_each(|_| drop(customers.send("large", Some(0))));
+    for key in 1..=30 {
+        customers.send("small", Some(key));
+        sleep(SECOND / 2).await;
+    }
+    let waits = waits_of(&customers, "small");
+    assert!(waits.len() == 30 && waits.iter().all(|us| *us < 1_000_000), "{waits:?}");
+    assert_eq!(waits_of(&customers, "large").len(), 1_000);
+    let arrivals = customers.arrivals.lock().unwrap();
+    assert!(arrivals.iter().filter(|it| it.endpoint == "1").is_sorted_by_key(|it| it.row.sequence));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_worker_knows_which_endpoints_hang() {
     const HANGING: usize = 500;
     let customers = Customers::new();

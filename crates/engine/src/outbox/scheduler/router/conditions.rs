@@ -146,7 +146,7 @@ impl Router {
         for (position, Undecided { row, bytes, decision, .. }) in &self.conditions.rows {
             let Some(decision) = decision else { break };
             let rows = self.copies_of(decision);
-            if rows == 0 || room.take(Copies { rows, bytes: bytes.saturating_mul(rows as u64) }) {
+            if rows == 0 || room.take(Copies { of: position.id, rows, bytes: bytes.saturating_mul(rows as u64) }) {
                 taken.push(*position);
                 continue;
             }

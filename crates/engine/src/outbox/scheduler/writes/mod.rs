@@ -107,9 +107,10 @@ impl Writes {
         self.routings.push(id);
     }
 
-    pub fn room_for_copies(&mut self) -> &mut Room {
+    pub fn room_for_copies(&mut self, started: &Messages) -> &mut Room {
+        self.room.long.take_if(|id| !started.contains_key(id));
         if self.routings.is_empty() {
-            self.room = Room::default();
+            self.room.renew();
         }
         &mut self.room
     }
@@ -133,9 +134,28 @@ impl Writes {
         }
         let count = if may_route { self.routings.len().min(self.batch_size) } else { 0 };
         if count > 0 {
-            self.room = Room::default();
+            self.room.long.take_if(|id| self.routings[..count].contains(id));
+            self.room.renew();
         }
         Statement::without_read(started, self.routings.drain(..count).collect())
+    }
+
+    /// A statement for the [long](room) message alone, if that waits and other routings may pass it.
+    pub fn long_routing(&mut self, started: &Messages) -> Option<Statement> {
+        let long = self.room.long?;
+        let index = self.routings.iter().position(|id| *id == long).filter(|_| self.may_reorder_routings(started))?;
+        Statement::without_read(started, vec![self.routings.remove(index)])
+    }
+
+    /// Whether the statement of a long message runs, and the routings that wait may pass it.
+    pub fn may_pass_long_routing(&self, started: &Messages) -> bool {
+        self.room.long.is_some_and(|id| started.contains_key(&id) && !self.routings.contains(&id))
+            && self.may_reorder_routings(started)
+    }
+
+    /// A row without a destination holds its key everywhere until it is routed.
+    fn may_reorder_routings(&self, started: &Messages) -> bool {
+        self.routings.iter().filter_map(|id| started.get(id)).all(|message| message.row.destination.is_none())
     }
 
     /// Takes the outcomes for the next poll.

@@ -39,6 +39,7 @@ pub enum Repeat {
 impl Writes {
     pub fn failed(&mut self, started: &Messages, statement: Statement, fault: &Fault, now: Instant) -> WriteFailure {
         let Statement { request, mut ids, .. } = statement;
+        self.room.long.take_if(|id| ids.contains(id));
         let at_once = |ids| FailedWrite { due_at: now, ids, is_refused: false };
         // Routing may fail for a reason that concerns only inserts. Outcomes must be written meanwhile.
         if ids.is_empty() || !(fault.is_of_one_row() || matches!(request, Request::Route(_))) {
