@@ -80,6 +80,9 @@ pub trait OpenTransaction: Send {
 /// One database of one test, and how its SQL is written. Dropping it may remove the database.
 #[async_trait]
 pub trait StoreHarness: Sized + Send + Sync + 'static {
+    /// Whether scans bring the payloads of [fronts](queuebox_core::ports::outbox::Polled::fronts).
+    const HAS_FRONTS: bool = false;
+
     /// Makes a new database, with tables of the newest version unless `setup.empty`.
     async fn start(setup: Setup) -> Self;
 
@@ -268,6 +271,7 @@ macro_rules! store_tests {
         $crate::store_tests!(@module scans, $harness;
             a_found_row_says_what_it_is
             a_scan_goes_on_behind_a_position
+            a_scan_brings_only_the_fronts_of_queues
             scans_pass_the_rows_of_other_lanes
             rows_of_one_sequence_are_ordered_by_id
             written_rows_are_not_scanned
@@ -356,6 +360,7 @@ macro_rules! store_tests {
             inbox_filters_are_combined
             search_finds_what_people_know
             an_entry_is_whole
+            small_entries_are_read_together
             an_entry_omits_what_is_too_large
             requeue_moves_finished_rows_only
             requeue_keeps_a_scheduled_time

@@ -44,6 +44,29 @@ pub async fn a_found_row_says_what_it_is<H: StoreHarness>() {
     assert_eq!((loaded.position(), loaded.version()), (rows[0].position, rows[0].version));
 }
 
+/// A scan brings a payload only if the key has no earlier row, and then the same as a read of its queue.
+pub async fn a_scan_brings_only_the_fronts_of_queues<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let retry = Insert::key("retry").with("attempt", "1").with("scheduled_at", w.h.now_plus(5 * MINUTE_US));
+    w.insert_all([Insert::key("behind"), retry, Insert::key("done").with("state", "'sent'"), Insert::key("")]).await;
+    let earlier = w.pending(&fence).await;
+    let keys = ["behind", "new", "retry", "done", "new", ""];
+    let large = Insert::key("large").payload_of(100_000);
+    let all = w.insert_all(keys.map(Insert::key).into_iter().chain([Insert::default(), large])).await;
+    let read =
+        Read { fronts_after: Some(earlier[2].position.sequence), ..scan(w.all_lanes(), earlier[1].position, 100) };
+    let polled = w.store.poll(&fence, &[], Some(&read)).await.unwrap();
+    assert_eq!(found_ids(&polled.scanned[1..]), all);
+    assert!(polled.scan_ended && !polled.is_cut);
+    let expected = if H::HAS_FRONTS { vec![all[1], all[3], all[4], all[5], all[6]] } else { Vec::new() };
+    assert_eq!(ids(&polled.fronts), expected);
+    for row in polled.fronts {
+        let loaded = OutboxRow { due_in_us: row.due_in_us, ..w.load(&fence, row.id).await };
+        assert_eq!(format!("{row:?}"), format!("{loaded:?}"));
+    }
+}
+
 /// A scan in steps meets each row once and says when it has reached the end.
 pub async fn a_scan_goes_on_behind_a_position<H: StoreHarness>() {
     let w = World::<H>::start().await;

@@ -14,6 +14,9 @@ use crate::{
 /// No attempt starts on a row whose read ended longer ago than this. So any change of a row takes effect within this time.
 pub const FRESH_FOR: Duration = Duration::from_secs(2);
 
+/// A scan brings no payload of more than about this size. Larger ones cost more than the statement that it would save.
+pub const FRONT_BYTES_MAX: u64 = 8 << 10;
+
 /// What became of a row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -151,8 +154,10 @@ pub struct Read {
     pub bytes_max: u64,
     /// A larger payload is never loaded.
     pub payload_max: u64,
-    /// Looks for rows; returns no payloads.
+    /// Looks for rows; returns no payloads, unless it is asked for fronts.
     pub scan: Option<Scan>,
+    /// Asks the scan for the [`Polled::fronts`] above this `sequence`, which is not below that of its start.
+    pub fronts_after: Option<i64>,
     /// The scan ends after this `sequence`. It is set only for a store that reports [`Writers::oldest_snapshot`].
     pub scan_until: Option<i64>,
     /// Looks for rows that came due; returns no payloads.
@@ -224,6 +229,9 @@ pub struct Polled {
     pub is_cut: bool,
     /// What the scan found, in order.
     pub scanned: Vec<FoundRow>,
+    /// Small rows of `scanned` with their payloads, in the same order. Neither they nor any pending row of their keys is at or
+    /// below [`Read::fronts_after`]. So the rows of such a key in `scanned` are the front of its queue. A store may leave out any.
+    pub fronts: Vec<OutboxRow>,
     /// The scan reached the end of the pending rows.
     pub scan_ended: bool,
     /// The `sequence` of the last pending row of any lane, from no later than the scan. A scan that has ended has passed

@@ -19,6 +19,10 @@ use queuebox_core::{
 /// A poll of the store. If it has ended a row, its read comes back as cut, so that the caller asks again.
 pub async fn poll(store: &dyn Store, fence: &Fence, settles: &[Settle], read: &Read) -> Result<Polled, Fault> {
     match store.poll(fence, settles, Some(read)).await {
+        // The row is found when its queue is read.
+        Err(fault) if fault.class == Class::Refused && read.fronts_after.is_some() => {
+            Box::pin(poll(store, fence, settles, &Read { fronts_after: None, ..read.clone() })).await
+        }
         Err(fault) if fault.class == Class::Refused && !(read.queues.is_empty() && read.rows.is_empty()) => {
             Box::pin(Division { store, fence, read }.poll_again(settles, fault)).await
         }

@@ -36,7 +36,7 @@ pub fn duration(us: i64) -> Duration {
 /// Those may have been created after their due time. All others are read again before they reach `shortest_max_age`.
 pub async fn add_ages(store: &dyn Store, mut polled: Polled, shortest_max_age: Duration) -> Result<Polled, Fault> {
     let seems_old = |due_in_us| time_left(shortest_max_age, None, due_in_us) <= FRESH_FOR * 2;
-    let rows = polled.queues.iter().flatten().chain(&polled.rows);
+    let rows = polled.queues.iter().flatten().chain(&polled.rows).chain(&polled.fronts);
     let ids: Vec<Uuid> =
         rows.filter(|row| row.attempt > 0 || row.crashes > 0 || seems_old(row.due_in_us)).map(|row| row.id).collect();
     for some in ids.chunks(PAGE as usize) {

@@ -402,6 +402,10 @@ impl Database {
             let rows = pending.take_while(|row| read.scan_until.is_none_or(|until| row.sequence <= until));
             let rows = rows.inspect(|_| passed += 1).filter(|row| is_in(scan.lanes, row));
             polled.scanned = rows.take(scan.limit as usize).map(|row| self.found(row, now)).collect();
+            if let Some(after) = read.fronts_after {
+                self.add_fronts(tables, after, now, polled);
+                polled.fronts.truncate(usize::try_from(read.bytes_max).unwrap() / PAYLOAD.len());
+            }
             tables.scanned += polled.scanned.len();
             polled.scan_ended = polled.scanned.len() < scan.limit as usize;
             if let Some(last) = polled.scanned.last() {
@@ -409,6 +413,24 @@ impl Database {
             }
         }
         tables.scanned_or_skipped += passed;
+    }
+
+    fn add_fronts(&self, tables: &Tables, after: i64, now: i64, polled: &mut Polled) {
+        let has_earlier_row = |key: &String| {
+            let earlier = tables.by_key.get(key).into_iter().flatten().take_while(|at| at.sequence <= after);
+            earlier.filter_map(|at| tables.rows.get(at)).any(|row| row.state == State::Pending)
+        };
+        let is_front = |row: &&FoundRow| {
+            self.sabotage == Sabotage::EveryNewRowIsFront || !row.key.as_ref().is_some_and(has_earlier_row)
+        };
+        let rows = polled
+            .scanned
+            .iter()
+            .filter(|row| row.position.sequence > after)
+            .filter(is_front)
+            .map(|row| self.out(&tables.rows[&row.position], now));
+        let is_small = |row: &OutboxRow| matches!(&row.payload, Payload::Loaded(it) if it.len() <= PAYLOAD.len());
+        polled.fronts = rows.filter(is_small).collect();
     }
 
     fn found(&self, row: &Row, now: i64) -> FoundRow {

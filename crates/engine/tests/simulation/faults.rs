@@ -19,6 +19,8 @@ pub enum Sabotage {
     HeldHidesFree,
     /// A key is read from where its last batch ended, not from the front of its queue.
     QueueReadFromItsPlace,
+    /// A scan takes a row for the front of its queue, although the key has earlier ones.
+    EveryNewRowIsFront,
     /// A takeover judges the lease of the last owner by what it read before that one renewed it, and does not lock it.
     TakeoverReadsEarly,
     /// No dead letter of a key is found, so none holds it.

@@ -308,6 +308,11 @@ fn a_takeover_that_reads_before_it_may_is_caught() {
 }
 
 #[test]
+fn a_scan_that_brings_a_row_behind_the_front_is_caught() {
+    is_caught(Sabotage::EveryNewRowIsFront, Kind::new("failing", Weather { publish_fails: 0.15, ..Weather::CALM }));
+}
+
+#[test]
 fn a_queue_that_is_not_read_from_its_front_is_caught() {
     is_caught(Sabotage::QueueReadFromItsPlace, Kind::new("failing", Weather { publish_fails: 0.15, ..Weather::CALM }));
 }

@@ -21,7 +21,9 @@ use queuebox_core::{
         },
         inbox::{Admitted, AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         lanes::{LaneOwnership, Registration, Take},
-        outbox::{DeadOfKey, OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle, Writers},
+        outbox::{
+            DeadOfKey, Destinations, OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle, Writers,
+        },
         pauses::Pause,
         schema::{Finding, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
         undelivered::{Undelivered, UndeliveredFilter},
@@ -70,6 +72,8 @@ pub struct Line {
     pub watching_takes: Duration,
     /// How long a statement that makes copies takes.
     pub routing_takes: Duration,
+    /// How much longer that takes for each copy.
+    pub copy_takes: Duration,
     /// The shortest and the longest delay of a call, in each direction.
     pub delay_min_us: u64,
     pub delay_max_us: u64,
@@ -108,6 +112,7 @@ impl Line {
             watched: Arc::default(),
             watching_takes: Duration::ZERO,
             routing_takes: Duration::ZERO,
+            copy_takes: Duration::ZERO,
             delay_min_us: 100,
             delay_max_us: 4_000,
             parallel_settles: 2,
@@ -182,6 +187,7 @@ impl Line {
             rows.retain(|row| row.topic != UNREADABLE);
             polled.is_cut |= rows.len() < before;
         }
+        polled.fronts.retain(|row| row.topic != UNREADABLE);
     }
 
     fn note_read(&self, ids: impl Iterator<Item = Uuid>) {
@@ -270,12 +276,15 @@ impl Outbox for Line {
         }
         if let Ok(polled) = &mut answer {
             self.withhold(polled);
-            self.note_read(polled.queues.iter().flatten().chain(&polled.rows).map(|row| row.id));
+            self.note_read(polled.queues.iter().flatten().chain(&polled.rows).chain(&polled.fronts).map(|row| row.id));
             let mut ahead = self.ahead.lock().unwrap();
             for queue in &polled.queues {
                 for (place, row) in queue.iter().enumerate() {
                     ahead.insert(row.id, queue[..place].iter().map(|row| row.id).collect());
                 }
+            }
+            for row in &polled.fronts {
+                ahead.remove(&row.id);
             }
         }
         answer
@@ -311,8 +320,13 @@ impl Outbox for Line {
 
     async fn route(&self, fence: &Fence, rows: &[Routing]) -> Result<Vec<Uuid>, Fault> {
         self.answers("route").await;
-        if !self.routing_takes.is_zero() {
-            tokio::time::sleep(self.routing_takes).await;
+        let copies = |row: &Routing| match &row.to {
+            Destinations::Each(children) => children.len() as u32,
+            Destinations::One(_) => 0,
+        };
+        let takes = self.routing_takes + self.copy_takes * rows.iter().map(copies).sum::<u32>();
+        if !takes.is_zero() {
+            tokio::time::sleep(takes).await;
         }
         self.call(|database| {
             self.refused(rows.iter().map(|row| row.position.id))?;

@@ -23,6 +23,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("no_open_child", NO_OPEN_CHILD),
     ("outbox_by_id", OUTBOX_BY_ID),
     ("queue", read::QUEUE),
+    ("scanned", read::SCANNED),
     ("time", TIME),
     ("unchanged", settle::UNCHANGED),
     ("us", US),

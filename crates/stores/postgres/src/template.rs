@@ -22,6 +22,7 @@ const FRAGMENTS: &[(&str, &str)] = &[
     ("range", read::RANGE),
     ("range_of", read::RANGE_OF),
     ("received", inbox::RECEIVED),
+    ("scanned", read::SCANNED),
     ("store", inbox::STORE),
     ("stored_size", read::STORED_SIZE),
     ("text_size", read::TEXT_SIZE),

@@ -18,7 +18,7 @@
 //!
 //! | Part | Job |
 //! |---|---|
-//! | [`search`] | Finds pending rows in the worker's [`lanes`], without their payloads |
+//! | [`search`] | Finds pending rows in the worker's [`lanes`] |
 //! | [`queues`] | Reads the queue of each key that was found, and starts its messages, in one request at a time |
 //! | [`flow`] | Grants the permits for the requests of one destination, in turns |
 //! | [`router`] | Decides where a row goes, if that must be written into the row first |
@@ -203,7 +203,8 @@ impl Scheduler {
             self.release_drained_lanes();
         }
         self.queues.adapt_capacity(now);
-        let has_new_room = self.router.waits_for_room() && self.writes.room_for_copies().is_unused();
+        let has_new_room =
+            self.router.waits_for_room() && self.writes.room_for_copies(self.queues.messages()).is_unused();
         if self.router.decisions_are_due(now) || has_new_room {
             self.write_decisions(now);
         }
@@ -360,7 +361,7 @@ impl Scheduler {
     }
 
     fn write_decisions(&mut self, now: Instant) {
-        for (row, decision) in self.router.take_decisions(self.writes.room_for_copies()) {
+        for (row, decision) in self.router.take_decisions(self.writes.room_for_copies(self.queues.messages())) {
             self.queues.remove_buffer(&QueueId::Single(row.position.id));
             if matches!(decision, Decision::Postponed) {
                 self.postponed.add(row.position, now);
@@ -395,7 +396,7 @@ impl Scheduler {
 /// Statements, and their responses.
 impl Scheduler {
     /// `may_claim`: the lease is long enough to start something. `may_settle`: outcomes are to be written. `routes_aside`:
-    /// routings are left to the [parallel statement](Self::parallel_statement).
+    /// routings are left to the [parallel statement](Self::parallel_statement), unless a long one occupies that.
     pub fn next_statement(
         &mut self,
         may_claim: bool,
@@ -415,7 +416,8 @@ impl Scheduler {
                 }
             }
         }
-        if let Some(statement) = self.writes.claims_or_routings(self.queues.messages(), may_claim, !routes_aside) {
+        let may_route = !routes_aside || self.writes.may_pass_long_routing(self.queues.messages());
+        if let Some(statement) = self.writes.claims_or_routings(self.queues.messages(), may_claim, may_route) {
             return Some(statement);
         }
         let outcomes = if may_settle { self.writes.take_outcomes(self.queues.messages()) } else { Vec::new() };
@@ -436,7 +438,8 @@ impl Scheduler {
     pub fn parallel_statement(&mut self, least: usize, routes_aside: bool, with_children: bool) -> Option<Statement> {
         // A lane that moves must not wait for the running statement.
         let least = if self.lanes.draining().is_empty() { least } else { 1 };
-        let routings = self.writes.claims_or_routings(self.queues.messages(), false, routes_aside);
+        let long = routes_aside.then(|| self.writes.long_routing(self.queues.messages())).flatten();
+        let routings = long.or_else(|| self.writes.claims_or_routings(self.queues.messages(), false, routes_aside));
         routings.or_else(|| self.writes.deliveries(self.queues.messages(), least, with_children))
     }
 
@@ -460,7 +463,7 @@ impl Scheduler {
     pub fn failed(&mut self, statement: Statement, fault: &Fault, now: Instant) -> bool {
         if let Request::Poll(_, Some(_)) = statement.request {
             self.search.expect_due(0, now);
-            self.queues.read_failed();
+            self.queues.read_failed(now);
         }
         match self.writes.failed(self.queues.messages(), statement, fault, now) {
             WriteFailure::OfDatabase => return true,
@@ -513,6 +516,7 @@ impl Scheduler {
             if let Some(scan) = read.scan.as_mut().filter(|_| self.search.is_rescanning()) {
                 scan.lanes = LaneSet::first(self.lanes.count());
             }
+            self.queues.ask_for_fronts(&mut read, self.search.fronts_after(), now);
             read.scan_until = read.scan.and_then(|_| self.search.step_end());
             // Retries have their own capacity, so they are looked for even if no new rows are.
             if read.scan.is_some() || self.destinations().any(|to| self.queues.may_read(to, now)) {
@@ -562,12 +566,14 @@ impl Scheduler {
         let last = step_end.or(last_passed(&polled));
         read.scan = read.scan.map(|scan| Scan { lanes: scan.lanes.intersect(read.lanes), ..scan });
         polled.scanned.retain(|row| read.lanes.contains(row.lane));
+        polled.fronts.retain(|row| read.lanes.contains(row.lane));
         self.queues.check_routed_rows(read.scan, &polled, last, |row| self.router.is_outdated(row));
         self.queues.recheck_released_keys(&questions);
         let highest_floor = self.search.highest_floor(now);
         let mut has_more = self.queues.take_rows(&mut read, &mut polled, highest_floor, now);
         self.apply_effects(now);
         has_more |= self.search.polled(&read, &polled, questions.writers, now);
+        let fronts = self.queues.take_fronts(&mut polled, now);
         for rows in [&mut polled.scanned, &mut polled.due] {
             rows.retain(|row| self.queues.is_still_pending(row));
         }
@@ -575,6 +581,9 @@ impl Scheduler {
         if let Some(scan) = read.scan {
             has_more |=
                 self.take_scanned(scan, scan.lanes == read.lanes, polled.scanned, (last, polled.scan_ended), now);
+        }
+        if let Some(fronts) = fronts {
+            has_more |= self.queues.load_fronts(fronts, &self.passed(), now);
         }
         for row in polled.due {
             self.queues.found(row, now);
@@ -602,7 +611,7 @@ impl Scheduler {
         (last, is_end): (Option<Position>, bool),
         now: Instant,
     ) -> bool {
-        let passed = Vec::from_iter(self.destinations().map(|to| self.search.passed_until(Holder::Destination(to))));
+        let passed = self.passed();
         let router_at = self.search.passed_until(Holder::Router);
         if self.search.is_rescanning() {
             self.queues.recheck(&rows, &passed, now);
@@ -633,6 +642,11 @@ impl Scheduler {
             outlet.scanned(scan.after, first_unread[to].or(until), now);
         }
         has_more
+    }
+
+    /// Up to where each destination has looked.
+    fn passed(&self) -> Vec<Position> {
+        self.destinations().map(|to| self.search.passed_until(Holder::Destination(to))).collect()
     }
 
     /// Ends the recovery of lanes in which nothing can start.

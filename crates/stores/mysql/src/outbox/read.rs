@@ -1,4 +1,4 @@
-//! The reading half of a poll: key queues and single rows with their payloads, scans without.
+//! The reading half of a poll: key queues and single rows with their payloads, scans mostly without.
 //!
 //! A queue is read in two steps: its front is found in `idx_outbox_key` alone, then the rows are fetched through the primary key.
 
@@ -10,10 +10,10 @@ use std::{
 use bytes::Bytes;
 use queuebox_core::{
     Uuid,
-    message::{Payload, Position},
+    message::{OutboxRow, Payload, Position},
     ports::{
         Fence,
-        outbox::{DueScan, FoundRow, Polled, Read, Scan},
+        outbox::{DueScan, FRONT_BYTES_MAX, FoundRow, Polled, Read, Scan},
     },
 };
 use queuebox_sql::{
@@ -44,9 +44,23 @@ pub(crate) const WHOLE: &str = "{found}, o.{o.max_attempts}, {us o.{o.created_at
        , CAST(JSON_OBJECT({header_columns}) AS CHAR CHARACTER SET utf8mb4) --if header_columns
 ";
 
-/// Through the index on (state, sequence). The first condition on `sequence` is for the index, the second for rows that share it.
 pub(crate) const SCAN: &str = "SELECT {found}
-  FROM {outbox} o
+  {scanned}";
+
+/// [`SCAN`] with whole rows, each behind the `sequence` of the first pending row of its key.
+const SCAN_WITH_FRONTS: &str = "
+SELECT (SELECT e.{o.sequence}
+          FROM {outbox} e FORCE INDEX (idx_outbox_key)
+         WHERE e.{o.key} = o.{o.key} AND e.{o.state} = 'pending'
+           AND e.endpoint_hash = CRC32('') --if key_ranges
+         ORDER BY
+               e.{o.key}, e.{o.state}, --unless mariadb
+               e.endpoint_hash, --if key_ranges --unless mariadb
+               e.{o.sequence}, e.{o.id} LIMIT 1), {whole}
+  {scanned}";
+
+/// Through the index on (state, sequence). The first condition on `sequence` is for the index, the second for rows that share it.
+pub(crate) const SCANNED: &str = "FROM {outbox} o
        FORCE INDEX (idx_outbox_pending) --if indexes
  WHERE o.{o.state} = 'pending' AND o.{o.sequence} >= ? AND (o.{o.sequence} > ? OR o.{o.id} > ?)
    AND (CAST(? AS UNSIGNED) >> {o.lane}) & 1 = 1
@@ -126,14 +140,11 @@ impl MysqlStore {
         broken: &mut Vec<Broken>,
     ) -> Result<(), Error> {
         if let Some(scan) = &read.scan {
-            let mut found = self.scan(scan).await?;
-            polled.scanned = found_rows(&found, broken)?;
+            self.scan(read, scan, polled, broken).await?;
             // Only once: rows that have come since then are left to a later scan, as late commits are.
             if self.add_hyphens(fence, broken).await? {
-                found = self.scan(scan).await?;
-                polled.scanned = found_rows(&found, broken)?;
+                self.scan(read, scan, polled, broken).await?;
             }
-            polled.scan_ended = found.len() < scan.limit as usize;
         }
         if let Some(due) = &read.due {
             let found = self.scan_due(read, due).await?;
@@ -143,6 +154,7 @@ impl MysqlStore {
             polled.next_due_in_us = next.first().map(|row| RowReader::of(row).next()).transpose()?;
         }
         polled.scanned.retain(|row| !hidden.contains(&row.position.id));
+        polled.fronts.retain(|row| !hidden.contains(&row.id));
         polled.due.retain(|row| !hidden.contains(&row.position.id));
         polled.queues = vec![Vec::new(); read.queues.len()];
         self.add_hyphens(fence, broken).await?;
@@ -154,14 +166,23 @@ impl MysqlStore {
         self.take_bounded(read, loaded, polled).await
     }
 
-    async fn scan(&self, scan: &Scan) -> Result<Vec<MySqlRow>, Error> {
-        let args = Args::new()
+    async fn scan(&self, read: &Read, scan: &Scan, polled: &mut Polled, broken: &mut Vec<Broken>) -> Result<(), Error> {
+        let fronts_after = read.fronts_after.filter(|_| self.tables.get().layout.has_indexes);
+        let has_fronts = fronts_after.is_some();
+        let inline_max = (read.bytes_max / u64::from(scan.limit).max(1)).min(read.payload_max).min(FRONT_BYTES_MAX);
+        let args = if has_fronts { Args::new().bind(inline_max) } else { Args::new() }
             .bind(scan.after.sequence)
             .bind(scan.after.sequence)
             .uuid(scan.after.id)
             .bind(scan.lanes.bits())
             .bind(u64::from(scan.limit));
-        self.db.rows(&self.sql(SCAN), args).await
+        let rows = self.db.rows(&self.sql(if has_fronts { SCAN_WITH_FRONTS } else { SCAN }), args).await?;
+        (polled.scanned, polled.fronts) = match fronts_after {
+            Some(after) => rows_and_fronts(&rows, after, broken)?,
+            None => (found_rows(&rows, broken)?, Vec::new()),
+        };
+        polled.scan_ended = rows.len() < scan.limit as usize;
+        Ok(())
     }
 
     async fn scan_due(&self, read: &Read, due: &DueScan) -> Result<Vec<MySqlRow>, Error> {
@@ -335,6 +356,35 @@ fn found_rows(rows: &[MySqlRow], broken: &mut Vec<Broken>) -> Result<Vec<FoundRo
         }
     }
     Ok(found)
+}
+
+/// Decodes the rows of [`SCAN_WITH_FRONTS`].
+fn rows_and_fronts(
+    rows: &[MySqlRow],
+    after: i64,
+    broken: &mut Vec<Broken>,
+) -> Result<(Vec<FoundRow>, Vec<OutboxRow>), Error> {
+    let (mut scanned, mut fronts) = (Vec::with_capacity(rows.len()), Vec::new());
+    for row in rows {
+        let mut cells = RowReader::of(row);
+        let first_of_key = cells.bigint()?;
+        match found_row(&mut cells)? {
+            Ok((found, flaw)) => {
+                let first = if found.key.is_some() { first_of_key } else { Some(found.position.sequence) };
+                if first > Some(after) {
+                    let Loaded { row, .. } = whole_row(found.clone(), flaw, &mut cells, None)?;
+                    fronts.extend(matches!(row.payload, Payload::Loaded(_)).then_some(row));
+                }
+                scanned.push(found);
+            }
+            Err(row) => broken.push(row),
+        }
+    }
+    // A row that the scan does not show may be the front of a key.
+    if scanned.len() < rows.len() {
+        fronts.clear();
+    }
+    Ok((scanned, fronts))
 }
 
 fn found_row(cells: &mut RowReader<'_>) -> Result<Result<(FoundRow, Flaw), Broken>, Error> {

@@ -115,6 +115,8 @@ impl OpenTransaction for Open {
 
 #[async_trait]
 impl<const MARIADB: bool> StoreHarness for MysqlHarness<MARIADB> {
+    const HAS_FRONTS: bool = true;
+
     async fn start(setup: Setup) -> Self {
         let server = if MARIADB { queuebox_testkit::mariadb().await } else { queuebox_testkit::mysql().await };
         let harness = Self { setup, ..Self::on(server).await };

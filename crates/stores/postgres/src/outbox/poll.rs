@@ -85,8 +85,8 @@ impl Shape {
     }
 
     fn bits(self) -> u32 {
-        let Parts { queues, endpoints, rows, scan, skips_lanes, due } = self.read;
-        [self.sent, self.failed, queues, endpoints, rows, scan, skips_lanes, due]
+        let Parts { queues, endpoints, rows, scan, fronts, skips_lanes, due } = self.read;
+        [self.sent, self.failed, queues, endpoints, rows, scan, fronts, skips_lanes, due]
             .iter()
             .fold(1, |bits, part| bits << 1 | u32::from(*part))
     }
@@ -219,7 +219,12 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
                     None => polled.rows.push(row),
                 }
             }
-            SCANNED => polled.scanned.push(found),
+            SCANNED => {
+                if ord > 0 {
+                    polled.fronts.extend(whole_row(found.clone(), flaw, &mut cells, now)?);
+                }
+                polled.scanned.push(found);
+            }
             _ => polled.due.push(found),
         }
     }
@@ -230,6 +235,11 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
         queue.sort_by_key(OutboxRow::position);
     }
     polled.scanned.sort_by_key(|row| row.position);
+    polled.fronts.sort_by_key(OutboxRow::position);
+    // A row that the scan does not show may be the front of a key.
+    if polled.scanned.len() < scanned {
+        polled.fronts.clear();
+    }
     polled.due.sort_by_key(|row| (row.version.scheduled_at, row.position.id));
     Ok(polled)
 }

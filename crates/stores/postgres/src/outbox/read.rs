@@ -1,9 +1,9 @@
-//! The reading half of a poll: key queues and single rows with their payloads, scans without.
+//! The reading half of a poll: key queues and single rows with their payloads, scans mostly without.
 
 use queuebox_core::{
     LaneSet, Uuid,
     message::Position,
-    ports::outbox::{DuePlace, Read},
+    ports::outbox::{DuePlace, FRONT_BYTES_MAX, Read},
 };
 use queuebox_sql::template::fill;
 
@@ -104,7 +104,24 @@ const SINGLE: &str = "
          WHERE o.{o.id} = a.id AND CASE WHEN {pending $3} THEN TRUE END
         OFFSET 0) r";
 
-/// The rows that are to be published. One that does not fit comes without a size, and a NULL has the size -1.
+/// [`SCAN`] with the rows that are [fronts](queuebox_core::ports::outbox::Polled::fronts), whose `ord` is 1.
+///
+/// It looks only at the first row of each key. A search for earlier rows would go on to the end of the key.
+/// OFFSET 0 keeps the planner from searching twice.
+const SCAN_WITH_FRONTS: &str = "
+   (SELECT 3 AS part,
+           CASE WHEN p.sequence <= $33 OR ($3::bigint >> p.lane) & 1 = 0 OR {stored_size} > {front_bytes_max} THEN 0
+                WHEN nullif(p.key, '') IS NULL THEN 1
+                WHEN (SELECT o.{o.sequence}
+                        FROM {outbox} o
+                       WHERE o.{o.state} = 'pending' AND {range} = 0
+                         AND o.{o.key}::text COLLATE \"C\" >= p.key AND o.{o.key}::text COLLATE \"C\" <= p.key
+                       ORDER BY o.{o.key}::text COLLATE \"C\", o.{o.sequence} LIMIT 1) > $33 THEN 1
+                ELSE 0 END::bigint AS ord, p.*
+      FROM (SELECT {found}, {whole} {scanned}) p
+    OFFSET 0)";
+
+/// The rows that are to be published. One that does not fit or has no `ord` comes without a size, and a NULL has the size -1.
 ///
 /// A row becomes text only if it may fit, since 500 rows of 16 MiB must not become 8 GiB in the server. Then its length
 /// counts, which can be a thousand times its stored size. OFFSET 0 keeps the planner from writing an expression twice.
@@ -119,7 +136,7 @@ SELECT l.part, l.ord, l.id, l.sequence, l.lane, l.topic, l.key, l.destination, l
   FROM (SELECT c.*, c.may_fit AND {fits} AS fits
           FROM (SELECT b.*, CASE WHEN b.may_fit THEN coalesce(b.payload_bytes, convert_to(b.payload::text, {encoding})) END AS body,
                        CASE WHEN b.may_fit THEN b.headers::text END AS header_text
-                  FROM (SELECT p.*, {may_fit} AS may_fit FROM ({parts}) p OFFSET 0) b
+                  FROM (SELECT p.*, p.ord > 0 AND {may_fit} AS may_fit FROM ({parts}) p OFFSET 0) b
                 OFFSET 0) c) l";
 
 /// The two conditions by which a read ends after the row that reaches $21 bytes.
@@ -160,15 +177,17 @@ pub(crate) const STORED_SIZE: &str = "(
           * CASE WHEN coalesce(pg_column_compression(p.payload_bytes), pg_column_compression(p.payload)) IS NULL THEN 1 ELSE 100::bigint END, $20, 1073741824)
   + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))";
 
-/// Through the index on (sequence). The first condition on `sequence` is for the index, the second for rows that share it.
 const SCAN: &str = "
 UNION ALL
 (SELECT 3, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL, NULL, NULL
         , NULL --if header_columns
-   FROM {outbox} o
+   {scanned})";
+
+/// Through the index on (sequence). The first condition on `sequence` is for the index, the second for rows that share it.
+pub(crate) const SCANNED: &str = "FROM {outbox} o
   WHERE {pending $22}
     AND o.{o.sequence} >= $23 AND (o.{o.sequence} > $23 OR o.{o.id} > $24) AND o.{o.sequence} <= $31
-  ORDER BY o.{o.sequence}, o.{o.id} LIMIT $25)";
+  ORDER BY o.{o.sequence}, o.{o.id} LIMIT $25";
 
 /// Where [`SCAN`] ends at the latest.
 const LAST_PENDING: &str = "(SELECT o.{o.sequence}::bigint
@@ -202,6 +221,7 @@ pub(super) struct Parts {
     pub endpoints: bool,
     pub rows: bool,
     pub scan: bool,
+    pub fronts: bool,
     /// The scan leaves lanes out.
     pub skips_lanes: bool,
     pub due: bool,
@@ -214,6 +234,7 @@ impl Parts {
             endpoints: read.queues.iter().any(|queue| queue.destination_of_endpoint().is_some()),
             rows: !read.rows.is_empty(),
             scan: read.scan.is_some(),
+            fronts: read.scan.is_some() && read.fronts_after.is_some(),
             skips_lanes: read.scan.is_some_and(|scan| scan.lanes != LaneSet::first(64)),
             due: read.due.is_some(),
         }
@@ -223,14 +244,15 @@ impl Parts {
     pub fn rows(self) -> String {
         let mut sql = String::new();
         let queues = if self.endpoints { fill(QUEUES_WITH_ENDPOINTS, &OF_ENDPOINTS) } else { QUEUES.to_owned() };
-        let parts: Vec<&str> = [(self.queues, queues.as_str()), (self.rows, SINGLE)]
+        let fronts = fill(SCAN_WITH_FRONTS, &[("front_bytes_max", &FRONT_BYTES_MAX.to_string())]);
+        let parts: Vec<&str> = [(self.queues, queues.as_str()), (self.rows, SINGLE), (self.fronts, fronts.as_str())]
             .into_iter()
             .filter_map(|(on, sql)| on.then_some(sql))
             .collect();
         if !parts.is_empty() {
             sql.push_str(&fill(LOADED_ROWS, &[("parts", &parts.join("\n    UNION ALL"))]));
         }
-        if self.scan {
+        if self.scan && !self.fronts {
             sql.push_str(SCAN);
         }
         if self.due {
@@ -248,11 +270,12 @@ impl Parts {
     }
 }
 
-/// `$16` to `$32`.
+/// `$16` to `$33`.
 pub(super) fn bind(args: Args, read: &Read) -> Args {
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX / 16).min(i64::MAX / 16);
-    let rows_max = read.queues.len() as u64 * u64::from(read.queue_limit) + read.rows.len() as u64;
     let scan = read.scan.as_ref();
+    let fronts_max = scan.filter(|_| read.fronts_after.is_some()).map_or(0, |scan| u64::from(scan.limit));
+    let rows_max = read.queues.len() as u64 * u64::from(read.queue_limit) + read.rows.len() as u64 + fronts_max;
     let after = scan.map_or(Position { sequence: i64::MIN, id: Uuid::nil() }, |scan| scan.after);
     let due = read.due.and_then(|due| due.after).unwrap_or(DuePlace { scheduled_at: i64::MIN, id: Uuid::nil() });
     args.bind(read.queues.iter().map(|queue| &*queue.key).collect::<Vec<_>>())
@@ -272,4 +295,5 @@ pub(super) fn bind(args: Args, read: &Read) -> Args {
         .bind(&read.queues_from)
         .bind(read.scan_until.unwrap_or(i64::MAX))
         .bind(bytes(read.bytes_max / UNCOUNTED_SHARE / rows_max.max(1)))
+        .bind(read.fronts_after.unwrap_or(i64::MAX))
 }

@@ -92,6 +92,8 @@ impl OpenTransaction for Open {
 
 #[async_trait]
 impl StoreHarness for PostgresHarness {
+    const HAS_FRONTS: bool = true;
+
     async fn start(setup: Setup) -> Self {
         let harness = Self { setup, ..Self::on(queuebox_testkit::postgres().await).await };
         if !setup.empty {

@@ -19,6 +19,8 @@ struct LargeOutbox(PostgresHarness);
 
 #[async_trait]
 impl StoreHarness for LargeOutbox {
+    const HAS_FRONTS: bool = true;
+
     async fn start(setup: Setup) -> Self {
         let harness = PostgresHarness::start(setup).await;
         let large = "UPDATE pg_class SET reltuples = 1000000, relpages = 1 WHERE oid = 'outbox'::regclass";

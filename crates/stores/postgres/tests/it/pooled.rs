@@ -26,6 +26,8 @@ pub struct PooledHarness {
 
 #[async_trait]
 impl StoreHarness for PooledHarness {
+    const HAS_FRONTS: bool = true;
+
     async fn start(setup: Setup) -> Self {
         let direct = PostgresHarness::start(setup).await;
         let pooler = pgbouncer_with(&direct.server, PoolMode::Transaction, 2).await;

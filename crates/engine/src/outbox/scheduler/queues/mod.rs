@@ -56,7 +56,7 @@
 //!
 //! These modules decide, and only [`buffers`] changes a buffer. In the simulation, [`invariants`] recomputes all sums
 //! and indexes. The map of [`blocked`] keys saves reads, and [`large_rows`] leaves memory to small ones.
-//! Two modules decide where a queue begins and ends, and so carry order: [`floors`] and [`rerouting`].
+//! Three modules decide where a queue begins and ends, and so carry order: [`floors`], [`fronts`] and [`rerouting`].
 
 mod admission;
 mod blocked;
@@ -67,6 +67,7 @@ mod divisions;
 mod expiry;
 mod floors;
 mod freshness;
+mod fronts;
 mod inspection;
 mod invariants;
 mod large_rows;
@@ -155,6 +156,7 @@ pub struct Queues {
     just_ended: HashSet<Uuid>,
     blocked: blocked::BlockedKeys,
     floors: floors::Floors,
+    fronts: fronts::Fronts,
     checked: rerouting::Checked,
     claims: claims::Claims,
     divisions: divisions::Divisions,
@@ -188,6 +190,7 @@ impl Queues {
             just_ended: HashSet::default(),
             blocked: blocked::BlockedKeys::new(config.bounds.blocked_keys),
             floors: Default::default(),
+            fronts: Default::default(),
             checked: rerouting::Checked::ALL,
             claims: Default::default(),
             effects: VecDeque::new(),
@@ -222,6 +225,7 @@ impl Queues {
 
     pub fn distrust_caches(&mut self) {
         self.floors.clear();
+        self.fronts.distrust();
         self.blocked.distrust();
     }
 

@@ -141,7 +141,7 @@ impl Queues {
     }
 
     /// Whether rows that a cohort reads now would only wait until they are stale, or would not fit.
-    fn has_prefetched_enough(&self, to: usize, id: Cohort, now: Instant) -> bool {
+    pub(super) fn has_prefetched_enough(&self, to: usize, id: Cohort, now: Instant) -> bool {
         let last = self.outlets[to].ready[id].to_publish.back().and_then(|queue| self.listed(queue, to, id));
         last.is_some_and(|last| last.is_stale(now) && last.next_message().is_none_or(|it| it.waits_until.is_none()))
             || self.prefetch_bytes(to, id, now) == 0
@@ -204,7 +204,8 @@ impl Queues {
         None
     }
 
-    pub fn read_failed(&mut self) {
+    pub fn read_failed(&mut self, now: Instant) {
+        self.fronts.read_failed(now);
         self.read_again_where(KeyBuffer::is_in_running_read);
     }
 

@@ -51,6 +51,8 @@ const SWEEP_EVERY: Duration = Duration::from_secs(5);
 const REACH_MAX: Duration = Duration::from_secs(60);
 /// Queues get floors once a step of a scan has found this many rows with a key that are merely scheduled.
 const MANY_SCHEDULED: usize = 32;
+/// After a scan with this many rows, the next one is unlikely to be empty.
+const MANY_NEW: u32 = 4;
 
 struct Running {
     scan: Scan,
@@ -93,6 +95,8 @@ pub struct Search {
     due: DueRows,
     /// Reads from the fronts of queues may pass many scheduled rows.
     has_many_scheduled: bool,
+    /// The last scan for new rows has found several.
+    has_many_new: bool,
     /// Rows that have got their destination since the last read began.
     just_routed: Vec<FoundRow>,
     running: Option<Running>,
@@ -125,6 +129,7 @@ impl Search {
             sweep_began: now,
             due: DueRows::new(now),
             has_many_scheduled: false,
+            has_many_new: false,
             just_routed: Vec::new(),
             running: None,
             turn: 0,
@@ -229,6 +234,26 @@ impl Search {
         self.running.as_ref().is_some_and(|running| running.is_rescan)
     }
 
+    /// The number above which the rows of the running scan are new, if it should bring their payloads. That makes an empty
+    /// scan dearer, and needs the fronts of their keys.
+    pub fn fronts_after(&self) -> Option<i64> {
+        self.new_rows_after().filter(|_| self.has_many_new && !self.needs_floors())
+    }
+
+    /// While the cursor is at the end of the table, a scan for late rows finds the new ones too.
+    fn new_rows_after(&self) -> Option<i64> {
+        let Running { scan, is_rescan, is_for_gained, .. } = self.running.as_ref()?;
+        if *is_rescan || Some(scan.after) == self.overlap {
+            self.at_end.then_some(self.cursor.sequence)
+        } else {
+            (!is_for_gained).then_some(scan.after.sequence)
+        }
+    }
+
+    fn needs_floors(&self) -> bool {
+        self.has_many_scheduled || self.commits.kept_rows().is_some()
+    }
+
     /// No scan from the position of this reader will come to the rows up to here.
     pub fn passed_until(&self, reader: Holder) -> Position {
         self.catch_up.get(&reader).map_or(self.cursor, |(at, _)| self.cursor.min(*at))
@@ -303,7 +328,7 @@ impl Search {
     /// Under an old snapshot or with many scheduled rows, returns the sequence number below which a row can only join its
     /// queue by coming due. The scan for due rows then goes back far enough to show each such row.
     pub fn highest_floor(&mut self, now: Instant) -> Option<i64> {
-        let needs_floors = self.has_many_scheduled || self.commits.kept_rows().is_some();
+        let needs_floors = self.needs_floors();
         let committed = self.commits.committed_until().filter(|mark| needs_floors && now < mark.at + REACH_MAX);
         let sees_replays = self.due.reach_back(committed.map(|mark| mark.at));
         committed.filter(|_| sees_replays).map(|mark| mark.sequence)
@@ -312,6 +337,10 @@ impl Search {
     /// Takes what a poll says about open transactions, routed rows and due rows. Returns whether more rows are due.
     pub fn polled(&mut self, read: &Read, polled: &Polled, writers: Option<Writers>, now: Instant) -> bool {
         self.commits.answered(writers, now);
+        if let Some((scan, after)) = read.scan.zip(self.new_rows_after()) {
+            let new = polled.scanned.iter().filter(|row| row.position.sequence > after).count();
+            self.has_many_new = new >= scan.limit.min(MANY_NEW) as usize;
+        }
         let scheduled = polled.scanned.iter().filter(|row| row.key.is_some() && row.joins_later()).count();
         let has_none_left = read.due.is_some() && polled.next_due_in_us.is_none();
         self.has_many_scheduled = (self.has_many_scheduled && !has_none_left) || scheduled >= MANY_SCHEDULED;

@@ -96,6 +96,7 @@ impl Queues {
         let Some(mut buffer) = self.buffers.by_queue.remove(queue) else { return };
         self.forget(buffer.holder(), buffer.drop_waiting());
         self.loads[buffer.holder()].buffers -= 1;
+        self.fronts.buffer_ended(queue);
         recount(&mut self.outlets, buffer.membership(), None);
         if let Holder::Destination(to) = buffer.holder()
             && buffer.is_in_running_read()
