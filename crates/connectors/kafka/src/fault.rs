@@ -223,9 +223,10 @@ impl Undelivered {
         self.assigned && (is_silent || lacks_replicas || lacks_leader)
     }
 
-    /// Its request may still be on its way.
+    /// Its request may still be on its way. A record returns to the library's queue when its connection ends.
     pub(crate) fn got_no_response(self) -> bool {
         self.doubts_the_connection()
+            || (self.assigned && self.code == RDKafkaErrorCode::PurgeQueue)
             || matches!(self.code, RDKafkaErrorCode::RequestTimedOut | RDKafkaErrorCode::PurgeInflight)
     }
 

@@ -199,6 +199,7 @@ async fn late_requests_are_refused_although_others_have_piled_up_behind_them() {
 
     proxy.set(ProxyMode::StallAt("held back"));
     assert_eq!(publish_all(&kafka, &old).await, Ok(vec![1; 60]));
+    assert!(!kafka.lanes_in_doubt().is_empty());
     until("newer records", || async { (publish_all(&kafka, &new).await == Ok(vec![1; 60])).then_some(()) }).await;
     assert!(kafka.lanes_in_doubt().is_empty());
     proxy.set(ProxyMode::Pass);
