@@ -71,7 +71,9 @@ fn why_not_sent(name: &str, spec: &DestinationSpec, connector: &DestinationConne
     let of_connection = is_hop_by_hop(name).then_some("headers about the connection are not sent");
     match connector {
         _ if connector.protocol().sets(name) && !omitted_headers::of(spec).contains(name) => Some(OWN),
-        DestinationConnector::RabbitMq(_) if is(&["cc", "bcc"]) => Some("RabbitMQ reserves this header"),
+        DestinationConnector::RabbitMq(_) if is(&["cc", "bcc", "x-death", "x-delivery-count"]) => {
+            Some("RabbitMQ reserves this header")
+        }
         DestinationConnector::RabbitMq(_) => of_connection,
         DestinationConnector::Kafka(_) => None,
         DestinationConnector::Nats(_) if has_prefix(name, "nats-") => Some("NATS reserves this header"),

@@ -382,9 +382,11 @@ fn header_table(config: &DestinationConfig, delivery: &Delivery) -> Result<(Fiel
     Ok((table, bytes))
 }
 
-/// Headers about one HTTP connection, and headers that the broker routes by: it closes the channel if these are text.
+/// Headers about one HTTP connection, and those to which the broker gives another type than text. It closes the channel
+/// for such a `CC` or `BCC`, and consumers count their retries with the others.
 fn is_kept_back(name: &str) -> bool {
-    headers::is_hop_by_hop(name) || name.eq_ignore_ascii_case("cc") || name.eq_ignore_ascii_case("bcc")
+    headers::is_hop_by_hop(name)
+        || ["cc", "bcc", "x-death", "x-delivery-count"].iter().any(|it| name.eq_ignore_ascii_case(it))
 }
 
 /// One connection, one channel in confirm mode, and the exchanges that are known to exist.

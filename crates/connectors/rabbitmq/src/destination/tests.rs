@@ -55,6 +55,8 @@ fn delivery() -> Delivery {
             ("X-ATTEMPT".to_owned(), "99".to_owned()),
             ("CC".to_owned(), "other".to_owned()),
             ("bcc".to_owned(), "other".to_owned()),
+            ("x-death".to_owned(), "[]".to_owned()),
+            ("x-delivery-count".to_owned(), "2".to_owned()),
         ],
         attempt: 2,
         created_at_us: 0,
