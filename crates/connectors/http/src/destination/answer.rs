@@ -120,7 +120,7 @@ impl Rule<'_> {
         let class = if throttled { Class::Throttled } else { Class::Transient };
         let mut fault = Fault::new(class, code, detail).summarized(summary);
         if throttled {
-            fault.retry_after = jiff::Timestamp::now().try_into().ok().and_then(|now| retry_after(&head.headers, now));
+            fault.retry_after = requested_pause(&head.headers);
         }
         Fault { is_too_large, signal, ..fault }
     }
@@ -136,6 +136,11 @@ impl Rule<'_> {
         let _ = location.set_password(None);
         Some(location)
     }
+}
+
+/// The [`retry_after`] of a response that has just come.
+pub(super) fn requested_pause(headers: &HeaderMap) -> Option<Duration> {
+    retry_after(headers, jiff::Timestamp::now().try_into().ok()?)
 }
 
 /// The time that a valid `Retry-After` asks for, in seconds or as an HTTP date. Invalid and past values are

@@ -1,12 +1,14 @@
 //! Credentials for requests that QueueBox sends (contract 10.2): bearer, basic, any header, OAuth2 client
 //! credentials, and tokens of a cloud identity.
 //!
-//! Access tokens are cached per client, URL, scope and parameters. A token is renewed in the background from half of its
+//! Access tokens are cached per client, secret, URL, scope and parameters. A token is renewed in the background from half of its
 //! lifetime on, and used until it ends. A refusal drops the cached token once. If the new one is refused too,
 //! it is kept for a while, so that a receiver that refuses everything doesn't cause a storm at the token endpoint.
+//! For the same reason, attempts share a failure to get a token, and a 403 that a new token does not cure is ignored.
 
 use std::{
     collections::{BTreeMap, HashMap},
+    hash::BuildHasher,
     sync::{Arc, LazyLock},
     time::Duration,
 };
@@ -21,7 +23,7 @@ use queuebox_core::{Fault, settings::ClientAuthentication};
 use tokio::{sync::OwnedMutexGuard, time::Instant};
 use url::{Url, form_urlencoded};
 
-use super::{ConfigError, answer, classify, secret_fault, token_response, values};
+use super::{ConfigError, answer, classify, headers::USER_AGENT, secret_fault, token_response, values};
 use crate::{
     Secret,
     client::{
@@ -36,6 +38,11 @@ const TRANSIT_MAX: Duration = Duration::from_secs(5);
 const RENEWAL_MAX: Duration = Duration::from_secs(30);
 /// Minimum time before a token that replaced a refused one is dropped again.
 const DROP_AGAIN_AFTER: Duration = Duration::from_secs(30);
+/// Each 403 that a new token has not cured doubles the time in which that status drops none, up to this. The client may get
+/// the missing right, which only a new token has.
+const FORBIDDEN_PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// The longest `Retry-After` of a token endpoint that is honoured.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(900);
 /// `expires_in` counts whole seconds, so a token with 0 has ended after this time.
 const LAST_SECOND: Duration = Duration::from_secs(1);
 /// The longest lifetime of a token whose provider always says 0.
@@ -45,7 +52,8 @@ const ZERO_LIFE_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug, Clone, Default)]
 pub struct TokenCache(Arc<Mutex<HashMap<TokenKey, Arc<Slot>>>>);
 
-type TokenKey = (String, String, Option<String>, BTreeMap<String, String>);
+/// It has a hash of the secret.
+type TokenKey = (String, u64, String, Option<String>, BTreeMap<String, String>);
 
 #[derive(Debug, Default)]
 struct Slot {
@@ -61,6 +69,10 @@ struct TokenState {
     refused: bool,
     /// Since when each response has said that its token has no time left.
     zero_since: Option<Instant>,
+    /// Why the last request for a token has failed. That holds for all who ask before this time.
+    failure: Option<(Fault, Instant)>,
+    /// Since when a 403 drops no token, and for how long.
+    forbidden_pause: Option<(Instant, Duration)>,
 }
 
 impl std::fmt::Debug for TokenState {
@@ -166,9 +178,15 @@ impl Credential {
     }
 
     /// Records whether the receiver accepted the credential. Returns whether it refused a token that the next request
-    /// will not use.
-    pub(super) fn answered(&self, used: &Used, status: StatusCode) -> bool {
+    /// will not use. `is_repeat` says that it has just refused the same request with another token.
+    pub(super) fn answered(&self, used: &Used, status: StatusCode, is_repeat: bool) -> bool {
         let (Self::OAuth2(grant), Some((_, header))) = (self, &used.header) else { return false };
+        if is_repeat {
+            grant.slot.repeated(status == StatusCode::FORBIDDEN);
+        }
+        if status == StatusCode::FORBIDDEN && grant.slot.lock().ignores_forbidden() {
+            return false;
+        }
         let is_refused = matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
         grant.slot.answered(header, is_refused);
         is_refused && grant.slot.usable().as_ref() != Some(header)
@@ -227,19 +245,26 @@ fn sensitive(text: &str) -> Result<HeaderValue, Fault> {
 static PROCESS: LazyLock<TokenCache> = LazyLock::new(TokenCache::default);
 
 impl TokenCache {
-    /// The tokens of this process: one for all destinations with the same client, URL, scope and parameters.
+    /// The tokens of this process: one for all destinations with the same client, secret, URL, scope and parameters.
     pub fn process() -> Self {
         PROCESS.clone()
     }
 
     fn slot(&self, config: &OAuth2) -> Arc<Slot> {
-        if config.client_id.is_empty() {
-            // Nothing tells whether two assertions belong to the same client.
+        // Without a client id, nothing tells whether two assertions belong to the same client.
+        let Some(secret) = config.client_secret.current().ok().filter(|_| !config.client_id.is_empty()) else {
             return Arc::default();
-        }
-        let key =
-            (config.client_id.clone(), config.token_url.to_string(), config.scope.clone(), config.extra_params.clone());
-        self.0.lock().entry(key).or_default().clone()
+        };
+        let mut slots = self.0.lock();
+        let (client, secret) = (config.client_id.clone(), slots.hasher().hash_one(secret));
+        let key = (client, secret, config.token_url.to_string(), config.scope.clone(), config.extra_params.clone());
+        slots.entry(key).or_default().clone()
+    }
+}
+
+impl TokenState {
+    fn ignores_forbidden(&self) -> bool {
+        self.forbidden_pause.is_some_and(|(since, pause)| since.elapsed() < pause)
     }
 }
 
@@ -295,6 +320,17 @@ impl Slot {
         Ok(header)
     }
 
+    /// Takes the response to a request that was repeated with a new token.
+    fn repeated(&self, is_forbidden: bool) {
+        let mut state = self.lock();
+        if !is_forbidden {
+            state.forbidden_pause = None;
+        } else if !state.ignores_forbidden() {
+            let pause = state.forbidden_pause.map_or(DROP_AGAIN_AFTER, |(_, last)| (last * 2).min(FORBIDDEN_PAUSE_MAX));
+            state.forbidden_pause = Some((Instant::now(), pause));
+        }
+    }
+
     /// A refusal drops the token that was used, once. It drops neither a token that another attempt has fetched
     /// meanwhile, nor the new one that was fetched because of a refusal.
     fn answered(&self, used: &HeaderValue, refused: bool) {
@@ -345,15 +381,16 @@ impl Grant {
             return Ok(header);
         }
         progress.enter(Phase::FetchingToken);
+        let asked_at = Instant::now();
         let _one_at_a_time = self.slot.token.lock().await;
         if let Some(header) = self.slot.usable() {
             return Ok(header);
         }
-        Box::pin(self.fetch()).await
+        Box::pin(self.fetch_unless_failed(asked_at)).await
     }
 
     async fn renew(self: Arc<Self>, _fetching: OwnedMutexGuard<()>) {
-        let reason = match tokio::time::timeout(RENEWAL_MAX, Box::pin(self.fetch())).await {
+        let reason = match tokio::time::timeout(RENEWAL_MAX, Box::pin(self.fetch_unless_failed(Instant::now()))).await {
             Ok(Ok(_)) => return,
             Ok(Err(fault)) => fault.detail,
             Err(_) => "the token endpoint did not respond".to_owned(),
@@ -361,6 +398,18 @@ impl Grant {
         let client = self.endpoint().map(|it| &it.config.client_id);
         let host = self.endpoint().and_then(|it| it.config.token_url.host_str());
         tracing::warn!(client, host, "cannot renew the access token, using the old one until it ends: {reason}");
+    }
+
+    async fn fetch_unless_failed(&self, asked_at: Instant) -> Result<HeaderValue, Fault> {
+        let known = self.slot.lock().failure.clone().filter(|(_, until)| asked_at < *until);
+        if let Some((fault, _)) = known {
+            return Err(fault);
+        }
+        self.fetch().await.map_err(|mut fault| {
+            let pause = fault.retry_after.take().unwrap_or_default().min(RETRY_AFTER_MAX);
+            self.slot.lock().failure = Some((fault.clone(), Instant::now() + pause));
+            fault
+        })
     }
 
     async fn fetch(&self) -> Result<HeaderValue, Fault> {
@@ -393,13 +442,13 @@ impl TokenEndpoint {
                 Fault::not_connected("token", format!("OAuth2 sign-in failed, {}", classify(&error).detail))
             })?;
         let body = answer::read(&mut answer.body, token_response::BYTES_MAX).await;
-        let status = answer.head.status;
+        let (status, retry_after) = (answer.head.status, answer::requested_pause(&answer.head.headers));
         if body.is_whole {
             self.client.keep(answer);
         }
         let login = login.as_ref().and_then(|it| it.to_str().ok()?.strip_prefix("Basic "));
         let sent: Vec<&str> = [&*secret].into_iter().chain(login).collect();
-        token_response::parse(status, &body, &sent)
+        token_response::parse(status, &body, &sent).map_err(|fault| Fault { retry_after, ..fault })
     }
 
     fn request(&self, secret: &str) -> Result<Request<Full<Bytes>>, Fault> {
@@ -436,6 +485,7 @@ impl TokenEndpoint {
         *request.uri_mut() = self.client.target().clone();
         let headers = request.headers_mut();
         headers.insert(header::HOST, self.client.host().clone());
+        headers.insert(header::USER_AGENT, USER_AGENT);
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
         headers.insert(header::ACCEPT, HeaderValue::from_static("application/json"));
         headers.extend(login.map(|login| (header::AUTHORIZATION, login)));

@@ -13,7 +13,7 @@ use queuebox_core::{
 };
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
-const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("queuebox/", env!("CARGO_PKG_VERSION")));
+pub(super) const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("queuebox/", env!("CARGO_PKG_VERSION")));
 
 /// Maximum number of headers of one row. Servers accept about a hundred; the map of the HTTP library panics at
 /// 24,577.

@@ -17,7 +17,7 @@ const DESCRIPTIONS: [&str; 4] = ["/error_description", "/errorSummary", "/error/
 
 /// Returns the access token and its lifetime. An error has none of the `secrets` that the request carried.
 pub(super) fn parse(status: StatusCode, body: &Kept, secrets: &[&str]) -> Result<(String, Duration), Fault> {
-    let json: Value = serde_json::from_str(&body.text()).unwrap_or_default();
+    let json: Value = serde_json::from_str(body.text().trim_start_matches('\u{feff}')).unwrap_or_default();
     let detail = match json["access_token"].as_str() {
         Some(token) if status.is_success() && !token.is_empty() => {
             return Ok((token.to_owned(), life(json.get("expires_in"))));

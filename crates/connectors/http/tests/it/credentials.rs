@@ -439,3 +439,52 @@ async fn expired_client_certificate_costs_no_attempt_until_it_is_renewed() {
     publish(&destination).await.unwrap();
     assert_eq!(receiver.shown.lock().unwrap().len(), 1, "no request was sent with the expired certificate");
 }
+
+fn with_own_tokens(receiver: &Receiver, endpoint: &Receiver) -> HttpDestination {
+    destination(&receiver.url(), |config| {
+        (config.auth, config.tokens) = (Some(OutboundAuth::OAuth2(oauth2(endpoint))), Default::default());
+    })
+}
+
+#[tokio::test]
+async fn oauth2_a_403_that_a_new_token_does_not_cure_causes_fewer_and_fewer() {
+    let endpoint = Receiver::start((0..9).map(|n| token(&n.to_string(), r#","expires_in":86400"#)).collect()).await;
+    let [forbidden, ok] = [403, 200].map(|status| answer(status, &[], ""));
+    let responses = [&forbidden, &forbidden, &ok, &forbidden].map(String::clone);
+    let receiver = Receiver::start(responses.to_vec()).await;
+    let destination = with_own_tokens(&receiver, &endpoint);
+    for (seconds, tokens) in [(0, 2), (0, 2), (0, 2), (31, 3), (31, 3), (31, 4)] {
+        skip(seconds).await;
+        let _ = publish(&destination).await;
+        assert_eq!(endpoint.seen().len(), tokens);
+    }
+    assert!(endpoint.seen()[0].header("User-Agent").unwrap().starts_with("queuebox/"));
+}
+
+#[tokio::test]
+async fn oauth2_attempts_share_a_failure_and_honour_retry_after() {
+    let responses = vec![answer(500, &[], ""), answer(429, &[("Retry-After", "60")], ""), token("one", "")];
+    let (endpoint, receiver) = (Receiver::start(responses).await, Receiver::start(vec![answer(200, &[], "")]).await);
+    let destination = with_own_tokens(&receiver, &endpoint);
+    let (a, b, c) = tokio::join!(publish(&destination), publish(&destination), publish(&destination));
+    assert!([a, b, c].into_iter().all(|it| it.unwrap_err().detail.contains("500")));
+    for seconds in [0, 0, 50] {
+        skip(seconds).await;
+        assert!(publish(&destination).await.unwrap_err().detail.contains("429"));
+    }
+    assert_eq!(endpoint.seen().len(), 2);
+    skip(11).await;
+    publish(&destination).await.unwrap();
+}
+
+#[tokio::test]
+async fn oauth2_destinations_with_different_secrets_share_no_token() {
+    let endpoint = Receiver::start(vec![token("one", ""), answer(401, &[], "")]).await;
+    let receiver = Receiver::start(vec![answer(200, &[], "")]).await;
+    let [right, wrong] = ["right", "wrong"].map(|secret| {
+        let grant = OAuth2 { client_secret: Secret::fixed(secret), ..oauth2(&endpoint) };
+        destination(&receiver.url(), |config| config.auth = Some(OutboundAuth::OAuth2(grant)))
+    });
+    right.probe().await.unwrap();
+    assert_eq!(wrong.probe().await.unwrap_err().code.name(), "token");
+}
