@@ -30,6 +30,7 @@ use super::{
 const ADDRESSES_MAX: usize = 16;
 /// Longest header block of a response.
 const ANSWER_HEAD_BYTES_MAX: usize = 64 * 1024;
+pub(super) const ANSWER_HEADERS_MAX: usize = 1_000;
 /// How long a probe waits for the receiver to refuse the client certificate.
 const REFUSAL_WAIT: Duration = Duration::from_millis(500);
 
@@ -215,6 +216,11 @@ impl Opener {
     {
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(ANSWER_HEAD_BYTES_MAX)
+            .max_headers(ANSWER_HEADERS_MAX)
+            // A receiver that has accepted a message must not get it again because of a header of its web server.
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .allow_spaces_after_header_name_in_responses(true)
+            .ignore_invalid_headers_in_responses(true)
             .handshake::<_, Full<bytes::Bytes>>(TokioIo::new(stream))
             .await
             .map_err(|error| SendError::Connect { server: self.server.shown(), reason: chain(&error) })?;

@@ -15,10 +15,8 @@ use hyper_util::rt::TokioIo;
 use queuebox_core::settings::auth::Proxy;
 use tokio::net::TcpStream;
 
+use super::connect::ANSWER_HEADERS_MAX;
 use crate::SecretError;
-
-/// Only the status of the response to `CONNECT` counts, so its headers may be many, or invalid.
-const HEADERS_MAX: usize = 1_000;
 
 /// Why a proxy has opened no tunnel. It holds no text of the proxy.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +57,7 @@ pub(super) async fn tunnel(
     let mut request = Request::connect(server).header(HOST, server).body(Empty::<Bytes>::new())?;
     request.headers_mut().extend(login.map(|login| (PROXY_AUTHORIZATION, login)));
     let mut builder = Builder::new();
-    builder.title_case_headers(true).ignore_invalid_headers_in_responses(true).max_headers(HEADERS_MAX);
+    builder.title_case_headers(true).ignore_invalid_headers_in_responses(true).max_headers(ANSWER_HEADERS_MAX);
     let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
     let asked = async move {
         match sender.send_request(request).await?.status() {

@@ -255,7 +255,7 @@ impl HttpDestination {
             let exchanged = timeout_at(deadline, self.exchange(endpoint, deliveries, &body, &progress)).await;
             let (answer, credential) = exchanged.map_err(|_| timed_out(&progress, budget))??;
             let status = if self.is_success(answer.head.status) { StatusCode::OK } else { answer.head.status };
-            let is_outdated = self.auth.answered(&credential, status);
+            let is_outdated = self.auth.answered(&credential, status, !may_repeat);
             if !(is_outdated && std::mem::take(&mut may_repeat)) {
                 break (answer, credential);
             }
@@ -351,6 +351,10 @@ impl HttpDestination {
         } else if body.is_empty() {
             // hyper would leave it out, and some servers then respond with 411.
             headers.insert(http::header::CONTENT_LENGTH, 0.into());
+        }
+        if self.success_when.is_some() {
+            // Without this header, a server may compress the body that the condition reads.
+            headers.entry(http::header::ACCEPT_ENCODING).or_insert(http::HeaderValue::from_static("identity"));
         }
         if let Some(signing) = &endpoint.signing {
             target = signing.with_body_digest(target, &headers, body)?;

@@ -52,7 +52,7 @@ pub(super) async fn judge(condition: &dyn SuccessCondition, head: &response::Par
     let result = if body.is_cut {
         Err(format!("it has more than {} MiB", BODY_BYTES_MAX >> 20))
     } else if body.is_whole {
-        condition.holds(head, &body.bytes).await
+        condition.holds(head, body.bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body.bytes)).await
     } else {
         Err("the connection ended before the body".to_owned())
     };

@@ -508,3 +508,12 @@ async fn a_header_that_cannot_travel_is_refused() {
     }
     assert!(receiver.seen().is_empty());
 }
+
+#[tokio::test]
+async fn a_success_counts_whatever_its_headers_look_like() {
+    let many: String = (0..300).map(|n| format!("X-{n}: a\r\n")).collect();
+    for headers in ["A: b;\r\n    c\r\n", "A : b\r\n", "A B: c\r\n", &many] {
+        let receiver = Receiver::start(vec![format!("HTTP/1.1 200 OK\r\n{headers}Content-Length: 0\r\n\r\n")]).await;
+        assert_eq!(publish(&destination(&receiver.url(), |_| {})).await, Ok(()), "{headers}");
+    }
+}

@@ -46,3 +46,20 @@ async fn a_response_that_does_not_end_is_not_judged() {
     let fault = publish(&with_condition(&format!("http://{address}/"))).await.unwrap_err();
     assert!(fault.detail.contains("the response did not end"), "{fault}");
 }
+
+#[derive(Debug)]
+struct IsEmptyObject;
+
+#[async_trait]
+impl SuccessCondition for IsEmptyObject {
+    async fn holds(&self, _: &http::response::Parts, body: &[u8]) -> Result<bool, String> {
+        Ok(body == b"{}")
+    }
+}
+
+#[tokio::test]
+async fn a_condition_sees_neither_a_byte_order_mark_nor_compression() {
+    let receiver = Receiver::start(vec![answer(200, &[], "\u{feff}{}")]).await;
+    publish(&destination(&receiver.url(), |config| config.success_when = Some(Arc::new(IsEmptyObject)))).await.unwrap();
+    assert_eq!(receiver.seen()[0].header("Accept-Encoding"), Some("identity"));
+}
