@@ -40,7 +40,9 @@ impl Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        (self.status, Json(json!({ "error": redact(&self.error) }))).into_response()
+        let challenge =
+            (self.status == StatusCode::UNAUTHORIZED).then_some([("www-authenticate", r#"Bearer realm="admin""#)]);
+        (self.status, challenge, Json(json!({ "error": redact(&self.error) }))).into_response()
     }
 }
 

@@ -56,7 +56,7 @@ fn standard_webhooks_key(secret: &str) -> Option<Vec<u8>> {
 pub(crate) fn hmac_key(secret: &str, encoding: Option<Encoding>) -> Result<Cow<'_, [u8]>, &'static str> {
     let (key, form) = match encoding {
         None => return Ok(secret.as_bytes().into()),
-        Some(Encoding::Hex) => (decode(Encoding::Hex, secret.trim().to_ascii_lowercase().as_bytes()), "hexadecimal"),
+        Some(Encoding::Hex) => (decode(Encoding::Hex, secret.trim().as_bytes()), "hexadecimal"),
         Some(Encoding::Base64) => (standard_webhooks_key(secret), "valid base64 (with or without whsec_)"),
     };
     key.filter(|key| !key.is_empty()).map(Cow::Owned).ok_or(form)
@@ -67,11 +67,7 @@ pub(crate) fn encode(encoding: Encoding, bytes: &[u8]) -> String {
 }
 
 pub(crate) fn decode(encoding: Encoding, text: &[u8]) -> Option<Vec<u8>> {
-    let digit = |byte: u8| match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    };
+    let digit = |byte: u8| u8::try_from(char::from(byte).to_digit(16)?).ok();
     match encoding {
         Encoding::Hex => text.chunks(2).map(|pair| Some((digit(pair[0])? << 4) | digit(*pair.get(1)?)?)).collect(),
         Encoding::Base64 => BASE64.decode(text).ok(),

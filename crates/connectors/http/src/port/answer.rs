@@ -224,8 +224,13 @@ impl Answer {
 /// Adapts the response to a rejected request to the settings of its source.
 fn as_error_of(source: &HttpSource, mut response: Response<PortBody>) -> Response<PortBody> {
     // Some senders present their password only after this challenge.
-    if response.status() == StatusCode::UNAUTHORIZED && matches!(source.auth, Some(InboundAuth::Basic { .. })) {
-        response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(r#"Basic realm="webhooks""#));
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let challenge = match source.auth {
+            Some(InboundAuth::Basic { .. }) => r#"Basic realm="webhooks""#,
+            Some(InboundAuth::Bearer(_)) => r#"Bearer realm="webhooks""#,
+            _ => r#"QueueBox realm="webhooks""#,
+        };
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
     if !source.settings.explains_errors {
         response.headers_mut().remove(header::CONTENT_TYPE);

@@ -15,6 +15,10 @@ use super::{
 /// The limits are checked whenever this much is decoded.
 const STEP_BYTES: usize = 32 << 10;
 
+/// What senders write there for a plain body. Any other name may be a compression, which must not be stored as the message.
+const UNENCODED: [&str; 10] =
+    ["", "identity", "none", "binary", "7bit", "8bit", "utf-8", "utf8", "us-ascii", "iso-8859-1"];
+
 /// Each decoder has a thread. Many of them would also use up the budget together, so that none could finish.
 static DECODERS: Semaphore = Semaphore::const_new(2);
 
@@ -22,7 +26,7 @@ static DECODERS: Semaphore = Semaphore::const_new(2);
 pub(super) fn is_gzip(headers: &HeaderMap) -> Result<bool, Answer> {
     let values = headers.get_all(header::CONTENT_ENCODING).into_iter();
     let names = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
-    let mut names = names.filter(|name| !name.eq_ignore_ascii_case(b"identity"));
+    let mut names = names.filter(|name| !UNENCODED.iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes())));
     match (names.next(), names.next()) {
         (None, _) => Ok(false),
         (Some(name), None) if name.eq_ignore_ascii_case(b"gzip") || name.eq_ignore_ascii_case(b"x-gzip") => Ok(true),

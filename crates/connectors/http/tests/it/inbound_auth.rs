@@ -144,6 +144,8 @@ fn github_published_vector() {
     let good = "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17";
     let body = b"Hello, World!";
     check.check(&headers(&[("X-Hub-Signature-256", good)]), body, at(0)).unwrap();
+    let upper_case = format!("sha256={}", good[7..].to_uppercase());
+    check.check(&headers(&[("X-Hub-Signature-256", &upper_case)]), body, at(0)).unwrap();
     for wrong in [&good[7..], &good.to_uppercase(), "sha256=", &good[..60], &format!("{good}0")] {
         refused(check.check(&headers(&[("X-Hub-Signature-256", wrong)]), body, at(0)));
     }
@@ -226,7 +228,12 @@ async fn hmac_over_the_bytes_as_received() {
     assert_eq!(intake.last().body, BODY, "exactly as received");
     let minified = r#"{"id":"g1","b":1,"a":1.0,"s":"é"}"#;
     for changed in [BODY.trim_end(), minified, "not json", ""] {
-        assert_eq!(port.post(&signed, changed).await.status, 401, "{changed}");
+        let reply = port.post(&signed, changed).await;
+        assert_eq!(
+            (reply.status, reply.header("WWW-Authenticate")),
+            (401, Some(r#"QueueBox realm="webhooks""#)),
+            "{changed}"
+        );
     }
     assert_eq!(port.post(&[signed[0], ("Content-Encoding", "br")], BODY).await.status, 415);
     assert_eq!(intake.count(), 2);

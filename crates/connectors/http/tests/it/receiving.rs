@@ -91,14 +91,16 @@ async fn refusals_before_the_intake_match_the_table() {
     assert_answer(&malformed, 400, r#"{"error":"Request body is malformed"}"#);
     assert_eq!(intake.count(), 0);
 
-    assert_eq!(port.post(&[("Content-Encoding", "Identity")], "{}").await.status, 202);
+    for plain in ["Identity", "UTF-8", ""] {
+        assert_eq!(port.post(&[("Content-Encoding", plain)], "{}").await.status, 202, "{plain}");
+    }
     let large = format!("X-Large: {}", "h".repeat(60 * 1024));
     let fits = format!("POST /inbox/orders HTTP/1.1\r\nHost: x\r\n{large}\r\nContent-Length: 2\r\n\r\n{{}}");
     assert_eq!(port.send(fits).await.status, 202);
 
     let paused = Port::start(config, HttpSource { paused: true, ..source() }, intake.clone()).await;
     assert_answer(&paused.post(&[], "{}").await, 503, r#"{"error":"Source is paused"}"#);
-    assert_eq!(intake.count(), 2);
+    assert_eq!(intake.count(), 4);
 }
 
 #[tokio::test]
