@@ -82,6 +82,8 @@ pub trait OpenTransaction: Send {
 pub trait StoreHarness: Sized + Send + Sync + 'static {
     /// Whether scans bring the payloads of [fronts](queuebox_core::ports::outbox::Polled::fronts).
     const HAS_FRONTS: bool = false;
+    /// Whether scans tell which rows are [large](queuebox_core::ports::outbox::FoundRow::is_large).
+    const TELLS_LARGE_ROWS: bool = false;
 
     /// Makes a new database, with tables of the newest version unless `setup.empty`.
     async fn start(setup: Setup) -> Self;
@@ -272,6 +274,7 @@ macro_rules! store_tests {
             a_found_row_says_what_it_is
             a_scan_goes_on_behind_a_position
             a_scan_brings_only_the_fronts_of_queues
+            only_a_large_row_is_found_as_large
             scans_pass_the_rows_of_other_lanes
             rows_of_one_sequence_are_ordered_by_id
             written_rows_are_not_scanned

@@ -315,3 +315,13 @@ pub async fn a_late_commit_is_found<H: StoreHarness>() {
     open.commit().await;
     assert_eq!(found_ids(&w.pending(&fence).await), [id]);
 }
+
+/// A scan may tell that a row is large, but never of a small one.
+pub async fn only_a_large_row_is_found_as_large<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let random = String::from_iter((0..2_000).map(|_| Uuid::new_v4().simple().to_string()));
+    w.insert_all([Insert::default(), Insert::default().payload(format!("\"{random}\""))]).await;
+    let are_large = Vec::from_iter(w.pending(&fence).await.iter().map(|row| row.is_large));
+    assert_eq!(are_large, [false, H::TELLS_LARGE_ROWS]);
+}

@@ -187,9 +187,14 @@ pub struct FoundRow {
     pub is_scheduled: bool,
     /// Microseconds until the row is due, by the database's clock; 0 or less = due.
     pub due_in_us: i64,
+    /// Its payload takes more than [`LARGE_BYTES`](Self::LARGE_BYTES) in the table. A store need not tell.
+    pub is_large: bool,
 }
 
 impl FoundRow {
+    /// The copies of a full statement of smaller rows take the database about a second at most.
+    pub const LARGE_BYTES: u64 = 16 << 10;
+
     /// Merely scheduled for later: not in its queue yet.
     pub fn joins_later(&self) -> bool {
         self.is_scheduled && self.due_in_us > 0 && self.version.attempt == 0 && self.crashes == 0
@@ -210,6 +215,7 @@ impl From<&OutboxRow> for FoundRow {
             crashes: row.crashes,
             is_scheduled: false,
             due_in_us: row.due_in_us,
+            is_large: false,
         }
     }
 }

@@ -445,6 +445,8 @@ impl Database {
             crashes: row.crashes,
             is_scheduled: row.scheduled_at > row.created_at,
             due_in_us: row.scheduled_at - now,
+            is_large: self.payload().len() as u64 > FoundRow::LARGE_BYTES
+                && self.topic_of_payload.get().is_none_or(|topic| *topic == row.topic),
         }
     }
 

@@ -8,6 +8,7 @@
 
 mod bad_days;
 mod batches;
+mod copies;
 mod database;
 mod doubts;
 mod endpoints;

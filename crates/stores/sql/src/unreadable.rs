@@ -159,6 +159,7 @@ impl FoundCells<'_> {
             crashes: self.crashes.ok_or_else(|| null("crashes"))?,
             is_scheduled: self.is_scheduled.ok_or_else(|| null("created_at"))?,
             due_in_us: self.due_in_us.unwrap_or_default(),
+            is_large: false,
         };
         Ok((row, flaw))
     }

@@ -314,6 +314,7 @@ fn found_row(row: &SqliteRow, now_us: i64) -> Result<(FoundRow, Flaw), String> {
         crashes: small(7, "crashes")?,
         is_scheduled: number(row, 10).ok_or("created_at is NULL")? != 0,
         due_in_us: scheduled_at - now_us,
+        is_large: false,
     };
     Ok((found, flaw))
 }

@@ -330,7 +330,8 @@ impl Scheduler {
             return self.search.revisit(Holder::Router, row.position);
         }
         match self.router.way_of(&row) {
-            Way::Undecided => {
+            // Large copies must wait for room, as those for endpoints do.
+            way if way == Way::Undecided || self.router.has_large_copies(&row) => {
                 self.queues.read_for_router(&row);
                 self.router.add_undecided(row);
             }

@@ -171,6 +171,8 @@ impl PostgresStore {
 
 /// The column of the head row that has the ids of lost settles.
 const LOST_IDS: usize = 20 + ATTRIBUTES.len();
+/// The column with the size of the payload. For a row that is only found, that is its size in the table.
+const SIZE: usize = LOST_IDS - 1;
 /// The column that only the answers for a table with header columns have.
 const HEADER_COLUMNS: usize = LOST_IDS + 1;
 
@@ -199,7 +201,7 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
         let (part, ord): (i32, i64) = (cells.next()?, cells.next()?);
         scanned += usize::from(part == SCANNED);
         due += usize::from(part == DUE);
-        let (found, flaw) = match found_cells(&mut cells, now)?.decode() {
+        let (mut found, flaw) = match found_cells(&mut cells, now)?.decode() {
             Ok(found) => found,
             Err(row) => {
                 polled.is_cut |= part == QUEUE;
@@ -207,6 +209,8 @@ fn answer(rows: &[PgRow], read: &Read, broken: &mut Vec<Broken>) -> Result<Polle
                 continue;
             }
         };
+        found.is_large =
+            RowReader::at(row, SIZE).next::<Option<i32>>()?.map(i64::from) > Some(FoundRow::LARGE_BYTES.cast_signed());
         match part {
             QUEUE | SINGLE => {
                 let Some(row) = whole_row(found, flaw, &mut cells, now)? else {

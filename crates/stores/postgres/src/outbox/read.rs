@@ -179,7 +179,8 @@ pub(crate) const STORED_SIZE: &str = "(
 
 const SCAN: &str = "
 UNION ALL
-(SELECT 3, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL, NULL, NULL
+(SELECT 3, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL,
+        coalesce(pg_column_size({payload_bytes o}::bytea), pg_column_size({payload_text o})), NULL
         , NULL --if header_columns
    {scanned})";
 
@@ -198,7 +199,8 @@ const LAST_PENDING: &str = "(SELECT o.{o.sequence}::bigint
 /// Through `idx_outbox_later`, whose predicate stands here word for word.
 const DUE: &str = "
 UNION ALL
-(SELECT 4, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL, NULL, NULL
+(SELECT 4, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL,
+        coalesce(pg_column_size({payload_bytes o}::bytea), pg_column_size({payload_text o})), NULL
         , NULL --if header_columns
    FROM {outbox} o
   WHERE {pending $3}

@@ -93,6 +93,7 @@ impl OpenTransaction for Open {
 #[async_trait]
 impl StoreHarness for PostgresHarness {
     const HAS_FRONTS: bool = true;
+    const TELLS_LARGE_ROWS: bool = true;
 
     async fn start(setup: Setup) -> Self {
         let harness = Self { setup, ..Self::on(queuebox_testkit::postgres().await).await };

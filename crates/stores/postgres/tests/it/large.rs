@@ -20,6 +20,7 @@ struct LargeOutbox(PostgresHarness);
 #[async_trait]
 impl StoreHarness for LargeOutbox {
     const HAS_FRONTS: bool = true;
+    const TELLS_LARGE_ROWS: bool = true;
 
     async fn start(setup: Setup) -> Self {
         let harness = PostgresHarness::start(setup).await;

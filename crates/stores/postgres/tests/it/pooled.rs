@@ -27,6 +27,7 @@ pub struct PooledHarness {
 #[async_trait]
 impl StoreHarness for PooledHarness {
     const HAS_FRONTS: bool = true;
+    const TELLS_LARGE_ROWS: bool = true;
 
     async fn start(setup: Setup) -> Self {
         let direct = PostgresHarness::start(setup).await;

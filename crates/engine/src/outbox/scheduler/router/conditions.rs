@@ -1,4 +1,4 @@
-//! Rows whose route depends on a condition or has endpoints. The router loads each with its payload,
+//! Rows whose route depends on a condition or has endpoints, and large ones for several destinations. The router loads each with its payload,
 //! and the dispatcher evaluates it.
 //!
 //! A row that is not routed holds its key at every destination, so evaluations may end in any order. A replayed row
@@ -82,6 +82,15 @@ impl Router {
         row.destination.is_none() && row.due_in_us <= 0 && self.routes.way(&row.topic, None, false) == Way::Undecided
     }
 
+    /// Whether a row is large, and goes to several destinations.
+    pub fn has_large_copies(&mut self, row: &FoundRow) -> bool {
+        row.is_large && self.is_copied_first(row)
+    }
+
+    fn is_copied_first(&mut self, row: &FoundRow) -> bool {
+        row.destination.is_none() && matches!(self.way_of(row), Way::Several { .. })
+    }
+
     pub fn add_undecided(&mut self, row: FoundRow) {
         self.conditions.rows.insert(row.position, Undecided { row, evaluation: None, bytes: 0, decision: None });
     }
@@ -98,7 +107,8 @@ impl Router {
     /// Takes the row that was found at `position`, with its payload. Returns `None` if it needs no decision any more.
     pub fn begin_evaluation(&mut self, position: Position, row: Box<OutboxRow>) -> Option<Action> {
         let found = FoundRow::from(&*row);
-        if found.position != position || self.way_of(&found) != Way::Undecided {
+        let is_undecided = self.way_of(&found) == Way::Undecided || self.is_copied_first(&found);
+        if found.position != position || !is_undecided {
             return None;
         }
         let undecided = self.conditions.rows.get_mut(&position)?;
