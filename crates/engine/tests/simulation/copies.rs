@@ -19,7 +19,8 @@ use crate::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
-struct Accepting;
+/// A destination that takes everything.
+pub struct Accepting;
 
 #[async_trait]
 impl Destination for Accepting {

@@ -20,7 +20,7 @@ use queuebox_engine::{
 };
 use tokio::time::sleep;
 
-use crate::{database::Database, health::SECOND};
+use crate::{copies::Accepting, database::Database, health::SECOND};
 
 /// Changes concern the first topic. The second is always delivered, and the third always dropped.
 pub const TOPICS: [&str; 3] = ["order.created", "user.created", "noise"];
@@ -66,7 +66,7 @@ impl Change {
         };
         if features.fan_out {
             relay.destinations.insert("west".to_owned(), relay.destinations["east"].clone());
-            relay.destinations.get_mut("west").unwrap().port = Arc::new(Archive);
+            relay.destinations.get_mut("west").unwrap().port = Arc::new(Accepting);
         }
         let east = relay.destinations.get_mut("east").unwrap();
         east.settings.schedule = RetrySchedule { max: 10 * SECOND, ..RetrySchedule::default() };
@@ -180,23 +180,5 @@ impl Destination for Connector {
         } else {
             Ok(())
         }
-    }
-}
-
-/// The second destination of a fan-out, which takes everything.
-struct Archive;
-
-#[async_trait]
-impl Destination for Archive {
-    fn kind(&self) -> &'static str {
-        "memory"
-    }
-
-    async fn publish(&self, _: Delivery) -> Result<(), Fault> {
-        Ok(())
-    }
-
-    async fn probe(&self) -> Result<(), Fault> {
-        Ok(())
     }
 }
