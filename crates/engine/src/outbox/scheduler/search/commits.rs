@@ -144,7 +144,9 @@ impl Commits {
             self.oldest_snapshot = writers.oldest_snapshot.map(|name| (name, now));
         }
         let watches_snapshot = self.oldest_snapshot.is_some() && now < self.cursor.at + LIST_AGAIN;
-        self.list_at = (watches_snapshot || !self.open.is_empty()).then_some(now + LIST_EVERY);
+        // The rows between the last two lists are scanned again and again until a further list has settled them.
+        let has_unsettled_rows = last.sequence < self.listed[1].sequence;
+        self.list_at = (watches_snapshot || has_unsettled_rows || !self.open.is_empty()).then_some(now + LIST_EVERY);
         (self.dead_rows, self.periods) = (writers.dead_rows, None);
     }
 
@@ -157,5 +159,25 @@ impl Commits {
     pub fn committed_until(&self) -> Option<Mark> {
         let oldest = self.open.values().chain([&self.listed[1]]).min_by_key(|mark| (mark.at, mark.sequence))?;
         self.has_lists.then_some(*oldest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_of_a_burst_are_not_scanned_again_after_two_lists() {
+        let began = Instant::now();
+        let mut commits = Commits::new(began);
+        for (second, highest) in [(0, 0), (1, 600), (2, 600), (3, 600)] {
+            let now = began + Duration::from_secs(second);
+            commits.ask(false, now);
+            commits.answered(Some(Writers { highest, ..Writers::default() }), now);
+            commits.scanned(highest, true, now);
+            commits.begin_rescan();
+        }
+        assert_eq!(commits.begin_rescan(), 600);
+        assert_eq!(commits.next_list_at(), None);
     }
 }
