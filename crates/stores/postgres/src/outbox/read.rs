@@ -177,11 +177,14 @@ pub(crate) const STORED_SIZE: &str = "(
           * CASE WHEN coalesce(pg_column_compression(p.payload_bytes), pg_column_compression(p.payload)) IS NULL THEN 1 ELSE 100::bigint END, $20, 1073741824)
   + least(coalesce(pg_column_size(p.headers), 0) * CASE WHEN pg_column_compression(p.headers) IS NULL THEN 1 ELSE 100::bigint END, 1048576))";
 
+/// The columns of a row that comes without its content, but with the size of that.
+const ONLY_FOUND: &str = "{found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL,
+        coalesce(pg_column_size({payload_bytes o}::bytea), pg_column_size({payload_text o})), NULL
+        , NULL --if header_columns";
+
 const SCAN: &str = "
 UNION ALL
-(SELECT 3, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL,
-        coalesce(pg_column_size({payload_bytes o}::bytea), pg_column_size({payload_text o})), NULL
-        , NULL --if header_columns
+(SELECT 3, 0, {only_found}
    {scanned})";
 
 /// Through the index on (sequence). The first condition on `sequence` is for the index, the second for rows that share it.
@@ -199,9 +202,7 @@ const LAST_PENDING: &str = "(SELECT o.{o.sequence}::bigint
 /// Through `idx_outbox_later`, whose predicate stands here word for word.
 const DUE: &str = "
 UNION ALL
-(SELECT 4, 0, {found}, NULL, NULL, {attributes NULL}, NULL, NULL, NULL, NULL,
-        coalesce(pg_column_size({payload_bytes o}::bytea), pg_column_size({payload_text o})), NULL
-        , NULL --if header_columns
+(SELECT 4, 0, {only_found}
    FROM {outbox} o
   WHERE {pending $3}
     AND o.{o.scheduled_at} > o.{o.created_at}{in_zone} AND o.{o.scheduled_at} <= (SELECT now FROM clock)
@@ -255,10 +256,10 @@ impl Parts {
             sql.push_str(&fill(LOADED_ROWS, &[("parts", &parts.join("\n    UNION ALL"))]));
         }
         if self.scan && !self.fronts {
-            sql.push_str(SCAN);
+            sql.push_str(&fill(SCAN, &[("only_found", ONLY_FOUND)]));
         }
         if self.due {
-            sql.push_str(DUE);
+            sql.push_str(&fill(DUE, &[("only_found", ONLY_FOUND)]));
         }
         sql
     }
