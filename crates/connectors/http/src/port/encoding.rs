@@ -16,8 +16,20 @@ use super::{
 const STEP_BYTES: usize = 32 << 10;
 
 /// What senders write there for a plain body. Any other name may be a compression, which must not be stored as the message.
-const UNENCODED: [&str; 10] =
-    ["", "identity", "none", "binary", "7bit", "8bit", "utf-8", "utf8", "us-ascii", "iso-8859-1"];
+const UNENCODED: [&str; 12] = [
+    "",
+    "identity",
+    "none",
+    "binary",
+    "7bit",
+    "8bit",
+    "utf-8",
+    "utf8",
+    "us-ascii",
+    "iso-8859-1",
+    "application/json",
+    "text/plain",
+];
 
 /// Each decoder has a thread. Many of them would also use up the budget together, so that none could finish.
 static DECODERS: Semaphore = Semaphore::const_new(2);

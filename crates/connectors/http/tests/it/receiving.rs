@@ -91,7 +91,7 @@ async fn refusals_before_the_intake_match_the_table() {
     assert_answer(&malformed, 400, r#"{"error":"Request body is malformed"}"#);
     assert_eq!(intake.count(), 0);
 
-    for plain in ["Identity", "UTF-8", ""] {
+    for plain in ["Identity", "UTF-8", "application/json", ""] {
         assert_eq!(port.post(&[("Content-Encoding", plain)], "{}").await.status, 202, "{plain}");
     }
     let large = format!("X-Large: {}", "h".repeat(60 * 1024));
@@ -100,7 +100,7 @@ async fn refusals_before_the_intake_match_the_table() {
 
     let paused = Port::start(config, HttpSource { paused: true, ..source() }, intake.clone()).await;
     assert_answer(&paused.post(&[], "{}").await, 503, r#"{"error":"Source is paused"}"#);
-    assert_eq!(intake.count(), 4);
+    assert_eq!(intake.count(), 5);
 }
 
 #[tokio::test]
