@@ -195,6 +195,18 @@ impl FoundRow {
     /// The copies of a full statement of smaller rows take the database about a second at most.
     pub const LARGE_BYTES: u64 = 16 << 10;
 
+    /// About what a scan would show of one of its copies. Only a read tells its exact version.
+    pub fn copy(&self, child: &Child) -> Self {
+        Self {
+            position: Position { id: child.id, ..self.position },
+            version: RowVersion { attempt: 0, claimed: false, ..self.version },
+            destination: Some(child.destination.clone()),
+            parent_id: Some(self.position.id),
+            crashes: 0,
+            ..self.clone()
+        }
+    }
+
     /// Merely scheduled for later: not in its queue yet.
     pub fn joins_later(&self) -> bool {
         self.is_scheduled && self.due_in_us > 0 && self.version.attempt == 0 && self.crashes == 0

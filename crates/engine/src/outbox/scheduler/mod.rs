@@ -24,7 +24,7 @@
 //! | [`router`] | Decides where a row goes, if that must be written into the row first |
 //! | [`writes`] | Gathers claims, routings and outcomes into statements, and repeats those that fail |
 //!
-//! Each part keeps its fields private, and this file joins them. Flow control sees of the queues only their
+//! Each part keeps its fields private, and this file and [`routing`] join them. Flow control sees of the queues only their
 //! [demand](flow::Demand).
 //!
 //! The scheduler does no I/O, reads no clock, and has seeded random generators. The [dispatcher](super::dispatcher)
@@ -36,6 +36,7 @@ mod message;
 mod position;
 mod queues;
 mod router;
+mod routing;
 mod search;
 mod trial;
 mod writes;
@@ -48,9 +49,9 @@ use std::{
 use foldhash::fast::FixedState;
 use queuebox_core::{
     Fault, Lane, LaneSet, Uuid,
-    message::{DeadCode, OutboxRow, Position},
+    message::{DeadCode, Position},
     ports::{
-        outbox::{Destinations, FoundRow, Outcome, Polled, Read, Scan, Settle},
+        outbox::{FoundRow, Outcome, Polled, Read, Scan, Settle},
         pauses::Pause,
     },
 };
@@ -60,7 +61,6 @@ use tokio::time::Instant;
 use self::{
     flow::Flow,
     lanes::Lanes,
-    message::{QueueId, size},
     position::{after_sequence, before, last_passed},
     queues::{Effect, Outlet, Queues, copies_of_each, stored_group},
     router::{Postponed, Router},
@@ -74,7 +74,7 @@ pub use self::{
     router::{Decision, Evaluation},
     writes::{Request, Statement},
 };
-use super::{evidence::consensus::Consensus, questions::Questions, routing::Way};
+use super::{evidence::consensus::Consensus, questions::Questions};
 use crate::config::RelayConfig;
 
 /// This many outcomes are worth a statement, whatever the budget says.
@@ -313,83 +313,6 @@ impl Scheduler {
                 Effect::Route(row) => self.route(row, now),
                 Effect::ReadForRouter(position, row) => self.evaluate(position, row, now),
             }
-        }
-    }
-}
-
-/// Rows on their way through the router.
-impl Scheduler {
-    fn route(&mut self, row: FoundRow, now: Instant) {
-        if self.router.is_deciding(row.position)
-            || self.postponed.contains(row.position)
-            || self.queues.messages().contains_key(&row.position.id)
-        {
-            return;
-        }
-        if !self.queues.router_may_take(&row) {
-            return self.search.revisit(Holder::Router, row.position);
-        }
-        match self.router.way_of(&row) {
-            // Large copies must wait for room, as those for endpoints do.
-            way if way == Way::Undecided || self.router.has_large_copies(&row) => {
-                self.queues.read_for_router(&row);
-                self.router.add_undecided(row);
-            }
-            way => {
-                let stage = self.router.stage_for(&row, Ok(way), self.lanes.after_crash());
-                self.write_stage(row, stage, now);
-            }
-        }
-    }
-
-    fn write_stage(&mut self, row: FoundRow, stage: Option<Stage>, now: Instant) {
-        let Some(stage) = stage.and_then(|stage| self.unless_withheld(&row, stage, now)) else { return };
-        match &stage {
-            Stage::Route(_) | Stage::Drop(_) => self.writes.add_routing(row.position.id),
-            _ => self.writes.add_outcome(row.position.id),
-        }
-        self.queues.start_in_router(row, stage, now);
-    }
-
-    fn evaluate(&mut self, position: Position, row: Option<Box<OutboxRow>>, now: Instant) {
-        let Some((bytes, action)) =
-            row.and_then(|row| Some((size(&row), self.router.begin_evaluation(position, row)?)))
-        else {
-            return self.abandon_undecided(vec![position], now);
-        };
-        self.queues.begin_evaluation(position.id, bytes);
-        self.actions.push_back(action);
-    }
-
-    fn write_decisions(&mut self, now: Instant) {
-        for (row, decision) in self.router.take_decisions(self.writes.room_for_copies(self.queues.messages())) {
-            self.queues.remove_buffer(&QueueId::Single(row.position.id));
-            if matches!(decision, Decision::Postponed) {
-                self.postponed.add(row.position, now);
-            }
-            let stage = self.router.stage_after(&row, decision, self.lanes.after_crash());
-            self.write_stage(row, stage, now);
-        }
-    }
-
-    fn abandon_undecided(&mut self, rows: Vec<Position>, now: Instant) {
-        for position in rows {
-            self.router.remove_undecided(position);
-            self.queues.remove_buffer(&QueueId::Single(position.id));
-            self.search.revisit_all(position);
-        }
-        self.write_decisions(now);
-    }
-
-    /// Looks for the rows that have waited for this one to leave the router, at any destination.
-    fn left_router(&mut self, Message { row, stage, .. }: &Message, is_lost: bool) {
-        match stage {
-            // A row that was routed before has also stopped the check of its lane, which must go on to the end.
-            _ if row.destination.is_some() => self.search.revisit_all(row.position),
-            Stage::Route(Destinations::One(to)) if !is_lost && row.position.sequence > self.search.routed_until() => {
-                self.search.add_routed(FoundRow { destination: Some(to.clone()), ..row.clone() });
-            }
-            _ => self.search.revisit_routed(row.position),
         }
     }
 }

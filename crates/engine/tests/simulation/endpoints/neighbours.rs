@@ -126,6 +126,26 @@ async fn a_small_tenant_passes_the_copies_for_many_slow_subscribers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_small_tenant_does_not_wait_until_scans_have_passed_many_copies() {
+    let customers = Customers::new();
+    customers.database.payload.set(payload_of(10)).unwrap();
+    (1..=200).for_each(|id| customers.add(id, "large", "well", None));
+    customers.add(0, "small", "well", None);
+    let mut slow = line(&customers.database, Weather { lists_writers: true, ..Weather::CALM });
+    slow.set_round_trip(SECOND / 20);
+    let _worker = customers.start(slow, 0, 86_400 * SECOND, |_| {});
+    sleep(5 * SECOND).await;
+    (100..200).for_each(|key| drop(customers.send("large", Some(key))));
+    for key in 1..=30 {
+        customers.send("small", Some(key));
+        sleep(SECOND / 5).await;
+    }
+    sleep(2 * SECOND).await;
+    let waits = waits_of(&customers, "small");
+    assert!(waits.len() == 30 && waits.iter().all(|us| *us < 2_000_000), "{waits:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn many_small_tenants_leave_permits_to_a_large_one() {
     let customers = Customers::new();
     (0..400).for_each(|id| customers.add(id, "large", "slow", None));

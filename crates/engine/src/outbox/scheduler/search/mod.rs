@@ -30,7 +30,7 @@ use std::{collections::BTreeMap, time::Duration};
 use queuebox_core::{
     LaneSet,
     message::Position,
-    ports::outbox::{DueScan, FoundRow, Polled, Read, Scan, Writers},
+    ports::outbox::{Child, DueScan, FoundRow, Polled, Read, Scan, Writers},
 };
 use tokio::time::Instant;
 
@@ -53,6 +53,8 @@ const REACH_MAX: Duration = Duration::from_secs(60);
 const MANY_SCHEDULED: usize = 32;
 /// After a scan with this many rows, the next one is unlikely to be empty.
 const MANY_NEW: u32 = 4;
+/// Messages with this many copies can be routed faster than scans pass those copies.
+const MANY_COPIES: usize = 32;
 
 struct Running {
     scan: Scan,
@@ -78,6 +80,8 @@ pub struct Search {
     overlap: Option<Position>,
     /// The highest `sequence` of a routed row that was found. Queues would only end at the rows above it.
     routed_until: i64,
+    /// The highest `sequence` of a message that has got [`MANY_COPIES`].
+    many_copies_until: i64,
     /// The last scan reached the end of the table.
     at_end: bool,
     commits: Commits,
@@ -116,6 +120,7 @@ impl Search {
             is_cursor_doubtful: false,
             overlap: None,
             routed_until: i64::MIN,
+            many_copies_until: i64::MIN,
             at_end: false,
             commits: Commits::new(now),
             catch_up: BTreeMap::new(),
@@ -216,6 +221,23 @@ impl Search {
         self.readers().for_each(|reader| self.revisit_until(reader, row, until));
     }
 
+    /// Takes a message that has got these copies. Only rows of destinations can have waited for it.
+    ///
+    /// Copies share the number of their message, so later messages lie behind them. While a destination has yet to pass many
+    /// copies, the router therefore stays at the newest rows, and the copies of other messages are found without a scan.
+    pub fn add_copies(&mut self, message: &FoundRow, copies: &[Child]) {
+        let row = message.position;
+        if copies.len() >= MANY_COPIES {
+            self.many_copies_until = self.many_copies_until.max(row.sequence);
+        } else if self.catch_up.values().any(|(at, _)| at.sequence < self.many_copies_until) {
+            copies.iter().filter(|it| !it.has_no_subscriber).for_each(|it| self.add_routed(message.copy(it)));
+        } else {
+            return self.revisit_routed(row);
+        }
+        let until = self.routed_until.max(row.sequence);
+        (0..self.destinations).for_each(|to| self.revisit_until(Holder::Destination(to), row, until));
+    }
+
     /// Lets a catch-up that is under way go on to the cursor.
     pub fn catch_up_fully(&mut self, reader: Holder) {
         self.catch_up.entry(reader).and_modify(|(_, until)| *until = i64::MAX);
@@ -297,9 +319,9 @@ impl Search {
         self.routed_until
     }
 
-    /// Takes the newest row that has got its destination. It counts as found before the next read, without a scan.
+    /// Takes a row that has got its destination. It counts as found before the next read, without a scan.
     pub fn add_routed(&mut self, row: FoundRow) {
-        self.routed_until = row.position.sequence;
+        self.routed_until = self.routed_until.max(row.position.sequence);
         self.just_routed.push(row);
     }
 
