@@ -28,9 +28,6 @@ async fn stall(team: &Team, spec: Value, change: Value, cause: &str) -> Prober {
     team.start(spec).await;
     let prober = team.probe().await;
     prober.delivered(50).await;
-    // The first pod has asked for its Service before that had an address, and the node's DNS caches this for 5 seconds.
-    // A new pod would find no running worker meanwhile.
-    tokio::time::sleep(std::time::Duration::from_secs(6)).await;
     team.apply(&[change]).await;
     expect_stalled(team, cause).await;
     prober

@@ -160,6 +160,10 @@ pub(super) async fn try_open(
                         "it waits for the running workers to reconnect",
                     ));
                 }
+                Finding::Unlisted => {
+                    let why = "it waits for the DNS to list the workers of this Relay";
+                    return Err(Fault::transient(FaultCode::AwaitsOthers, why));
+                }
             }
         }
         if let Some(server) = store.unsupported_server().await {

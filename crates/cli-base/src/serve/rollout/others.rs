@@ -1,6 +1,10 @@
 //! Asks the other workers of the Relay on their management ports.
 
-use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::{SocketAddr, UdpSocket},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use queuebox_api::{
@@ -19,6 +23,13 @@ pub struct OtherWorkers {
     http: reqwest::Client,
 }
 
+pub struct Listing {
+    /// The workers that are ready.
+    pub running: BTreeMap<SocketAddr, WorkerStatus>,
+    /// The DNS has named this worker too. Otherwise its answer may be older than the other workers.
+    pub is_current: bool,
+}
+
 impl OtherWorkers {
     /// `address` is `HOST:PORT`, with a host name that has the addresses of all workers.
     pub fn new(address: &str, relay: &Relay) -> reqwest::Result<Self> {
@@ -27,13 +38,16 @@ impl OtherWorkers {
         Ok(Self { address: address.to_owned(), relay: (relay.namespace.clone(), relay.name.clone()), http })
     }
 
-    /// Those that are ready.
-    pub async fn running(&self) -> BTreeMap<SocketAddr, WorkerStatus> {
-        let Ok(Ok(addresses)) = tokio::time::timeout(CONNECT_MAX, tokio::net::lookup_host(&self.address)).await else {
-            return BTreeMap::new();
-        };
-        let ask = async |address| Some((address, self.status(address).await?));
-        join_all(addresses.map(ask)).await.into_iter().flatten().collect()
+    /// Looks them up, and asks each for its status.
+    pub async fn list(&self) -> Listing {
+        let found = tokio::time::timeout(CONNECT_MAX, tokio::net::lookup_host(&self.address)).await;
+        let addresses = Vec::from_iter(found.into_iter().flatten().flatten());
+        let is_own = |address: &SocketAddr| UdpSocket::bind((address.ip(), 0)).is_ok();
+        let ask = async |&address| Some((address, self.status(address).await?));
+        Listing {
+            running: join_all(addresses.iter().map(ask)).await.into_iter().flatten().collect(),
+            is_current: addresses.iter().any(is_own),
+        }
     }
 
     async fn status(&self, address: SocketAddr) -> Option<WorkerStatus> {

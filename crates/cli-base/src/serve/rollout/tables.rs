@@ -8,10 +8,15 @@ use queuebox_core::ports::{Scope, Store, lanes::LaneOwnership};
 use queuebox_engine::worker::protocols::Verdicts;
 use tokio::time::Instant;
 
-use super::{moving, others::OtherWorkers};
+use super::{
+    moving,
+    others::{Listing, OtherWorkers},
+};
 
 /// After an outage that may have hit all workers, the running ones get this long to reconnect.
 const RECONNECT_MAX: Duration = Duration::from_secs(20);
+/// The DNS of a cluster keeps an answer for up to 30 seconds, also an empty one.
+const DNS_CACHE_MAX: Duration = Duration::from_secs(35);
 
 pub enum Finding {
     /// The worker may use its tables.
@@ -20,6 +25,8 @@ pub enum Finding {
     OtherTables,
     /// They have yet to return from an outage.
     Unknown,
+    /// The DNS has yet to say whether there are any.
+    Unlisted,
 }
 
 pub struct TableCheck<'a> {
@@ -30,6 +37,8 @@ pub struct TableCheck<'a> {
     /// A pod of this template has seen the running workers on other tables.
     has_differed: bool,
     outage_at: Option<Instant>,
+    /// When the DNS first gave an answer that may be out of date.
+    unlisted_since: Option<Instant>,
     /// The records of the running workers, if the Relay leaves their tables on purpose.
     pub left_workers: Option<Vec<String>>,
 }
@@ -42,7 +51,16 @@ impl<'a> TableCheck<'a> {
         moved_from: Option<String>,
         has_differed: bool,
     ) -> Self {
-        Self { others, relay_uid, verdicts, moved_from, has_differed, outage_at: None, left_workers: None }
+        Self {
+            others,
+            relay_uid,
+            verdicts,
+            moved_from,
+            has_differed,
+            outage_at: None,
+            unlisted_since: None,
+            left_workers: None,
+        }
     }
 
     /// Notes that this worker has not reached its database.
@@ -60,7 +78,15 @@ impl<'a> TableCheck<'a> {
         {
             return Finding::Usable;
         }
-        let mut working = self.others.running().await;
+        let Listing { running: mut working, is_current } = self.others.list().await;
+        if working.is_empty()
+            && !is_current
+            && !self.has_differed
+            && self.verdicts.may_have_run_elsewhere(store).await
+            && self.unlisted_since.get_or_insert_with(Instant::now).elapsed() < DNS_CACHE_MAX
+        {
+            return Finding::Unlisted;
+        }
         let may_reconnect = !working.is_empty() && self.outage_at.is_some_and(|at| at.elapsed() < RECONNECT_MAX);
         working.retain(|_, it| it.without_database().is_none());
         let stands_by_here = |status: &WorkerStatus| {

@@ -59,6 +59,13 @@ impl Verdicts {
         Ok(is_return || passed.iter().any(|it| it.0 == template))
     }
 
+    /// Whether the Relay has had earlier manifests, and none of its rollouts has passed on these tables. The operator
+    /// numbers the manifests of a Relay from 1.
+    pub async fn may_have_run_elsewhere(self, store: &dyn Store) -> bool {
+        let Rollout(_, _, number) = self.own;
+        number > 1 && !matches!(store.record(self.passed()).await, Ok(Some(_)))
+    }
+
     /// Keeps the templates of these manifests, and of those before them.
     pub(super) async fn record_pass(self, store: &dyn Store) -> Result<(), Fault> {
         let mut passed: Vec<Rollout> = read(store, self.passed()).await?.unwrap_or_default();
