@@ -31,10 +31,9 @@ async function goesOn(database: TestDatabase, worker: Worker, earlier: number): 
 }
 
 async function recovers(database: TestDatabase, proxy: SilentProxy, worker: Worker, earlier: number): Promise<void> {
-  await eventually("the connections are at rest", () => proxy.isQuiet);
   proxy.failOver();
   await goesOn(database, worker, earlier);
-  await eventually("the worker has closed all silent connections", () => proxy.silent === 0);
+  await eventually("the worker has closed all silent connections", () => proxy.silentAfterLogin === 0);
   await worker.stop();
 }
 
@@ -43,7 +42,7 @@ suite("fail-over", { concurrency: 18 }, () => {
   testAll("44 a worker goes on when its pool and each step of an attempt fall silent", async ({ database, start }) => {
     const proxy = await SilentProxy.add(database);
     await insert(database, Array(8).fill({ steps: [{ do: "wait" }] }));
-    const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
+    const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 200 });
     await worker.waiting(8);
     worker.send("go");
     await settled(database, "processed");
@@ -53,11 +52,21 @@ suite("fail-over", { concurrency: 18 }, () => {
     await recovers(database, proxy, worker, 12);
   });
 
+  testAll("44 a worker goes on after a fail-over under load", async ({ database, start }) => {
+    const proxy = await SilentProxy.add(database);
+    await insert(database, Array(200).fill({}));
+    const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 200 });
+    await proxy.failOverAfter(300);
+    assert.ok(worker.messages("end").length < 200, "the worker was still busy");
+    await goesOn(database, worker, 200);
+    await worker.stop();
+  });
+
   for (const [where, steps] of [["its handler", hangsInHandler], ["its commit", hangsInCommit]] as const) {
     testAll(`44 an attempt that hangs in ${where} keeps neither its lease nor the only place`, async ({ database, start }) => {
       const proxy = await SilentProxy.add(database);
       await insert(database, [{ steps }]);
-      const worker = start({ maxConcurrency: 1, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
+      const worker = start({ maxConcurrency: 1, leaseMs: shortLeaseMs, pollIntervalMs: 200 });
       await eventually("the attempt hangs", () => proxy.silent > 0);
       await recovers(database, proxy, worker, 1);
     });
@@ -69,7 +78,6 @@ suite("fail-over", { concurrency: 18 }, () => {
     await insert(database, [{}]);
     const worker = start({ maxConcurrency: 8, leaseMs: shortLeaseMs, pollIntervalMs: 1000 });
     await settled(database, "processed");
-    await eventually("the connections are at rest", () => proxy.isQuiet);
     const failedOver = proxy.failOverAtLogin();
     await insert(database, Array(8).fill({ steps: [{ do: "wait" }] }), 1);
     await failedOver;
@@ -123,7 +131,7 @@ suite("fail-over", { concurrency: 18 }, () => {
   testEach("44 a worker stops although its connections are silent", servers, async ({ database, start }) => {
     const proxy = await SilentProxy.add(database);
     await insert(database, [{ steps: hangsInHandler }]);
-    const worker = start({ leaseMs: shortLeaseMs, pollIntervalMs: 1000, shutdownGraceMs: 200 });
+    const worker = start({ leaseMs: shortLeaseMs, pollIntervalMs: 200, shutdownGraceMs: 200 });
     await eventually("the attempt hangs", () => proxy.silent > 0);
     proxy.failOver();
     await worker.stop();

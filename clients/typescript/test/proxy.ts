@@ -14,7 +14,6 @@ export const silentAtCommit = "SELECT 'silent at the end'";
 
 const SSL_REQUEST = Buffer.from("0000000804d2162f", "hex");
 const READY_FOR_QUERY = Buffer.from("5a00000005", "hex");
-const QUIET_MS = 700;
 
 interface Link {
   client: Socket;
@@ -31,7 +30,7 @@ export class SilentProxy {
   #hasFailedOver = false;
   #trap: { at: RegExp; after: RegExp } | undefined;
   #onLogin: (() => void) | undefined;
-  #lastTraffic = performance.now();
+  #onRequest: (() => void) | undefined;
 
   /** Lets the worker programs of a test reach its database through a proxy, until the test ends. */
   static async add(database: TestDatabase): Promise<SilentProxy> {
@@ -57,13 +56,9 @@ export class SilentProxy {
     return this.#links.filter(({ isSilent, isClosed }) => isSilent && !isClosed).length;
   }
 
-  get hasNoLogin(): boolean {
-    return this.#links.every(({ isOpening, isClosed }) => !isOpening || isClosed);
-  }
-
-  /** Says whether no connection is being opened or given back. Some drivers let nobody close it then. */
-  get isQuiet(): boolean {
-    return this.hasNoLogin && performance.now() - this.#lastTraffic > QUIET_MS;
+  /** The same without those that were logging in. Some drivers let nobody close those. */
+  get silentAfterLogin(): number {
+    return this.#links.filter(({ isSilent, isClosed, isOpening }) => isSilent && !isClosed && !isOpening).length;
   }
 
   /** Ends all sessions without telling their clients. New connections work. */
@@ -73,6 +68,17 @@ export class SilentProxy {
       link.isSilent = true;
       link.server.destroy();
     }
+  }
+
+  /** Fails over when the clients have sent this many requests, in the middle of the last one. */
+  failOverAfter(requests: number): Promise<void> {
+    let left = requests;
+    return new Promise((resolve) => {
+      this.#onRequest = (): void => {
+        left -= 1;
+        if (left === 0) resolve(this.failOver());
+      };
+    });
   }
 
   /** Fails over as soon as the next connection begins to log in. */
@@ -101,7 +107,7 @@ export class SilentProxy {
     };
     client.on("error", close).on("end", close).on("close", close);
     client.on("data", (data: Buffer) => {
-      this.#lastTraffic = performance.now();
+      this.#onRequest?.();
       // With TLS, the proxy could not read the statements.
       if (data.equals(SSL_REQUEST)) return void client.write("N");
       this.#watch(link, data.toString("latin1"));
@@ -110,7 +116,6 @@ export class SilentProxy {
     server.on("error", () => {});
     server.on("close", () => link.isSilent || client.end());
     server.on("data", (data: Buffer) => {
-      this.#lastTraffic = performance.now();
       if (data.includes(READY_FOR_QUERY)) link.isOpening = false;
       if (!link.isSilent) client.write(data);
     });

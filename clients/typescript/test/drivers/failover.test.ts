@@ -32,7 +32,7 @@ async function failOver(kind: keyof typeof drivers, name: string, hanging: numbe
     else for (const sql of hangs[idempotencyKey] ?? hangsInHandler) await run(tx, sql);
   }, stop.signal);
   try {
-    await eventually("the attempts hang", () => proxy.silent === hanging && proxy.hasNoLogin);
+    await eventually("the attempts hang", () => proxy.silent === hanging);
     // With this, no connection of a full pool is idle.
     if (hanging === inbox.maxConcurrency) {
       proxy.silenceAt(/inbox/);
