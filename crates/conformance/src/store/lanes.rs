@@ -47,6 +47,13 @@ pub async fn registration_is_seen<H: StoreHarness>() {
     assert!(row.live);
     assert_eq!((row.relay_uid.as_str(), row.config.as_str()), ("uid-1", "1/abc"));
     assert_eq!(row.lane_hash, w.store.lane_hash());
+    tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    let later = seen(&w, &fence).await.unwrap();
+    let lease_ends = |row: &WorkerRow| row.read_at_ms + row.lease_left_ms;
+    assert!(
+        later.read_at_ms > row.read_at_ms && lease_ends(&later).abs_diff(lease_ends(&row)) < 25,
+        "{row:?}, {later:?}"
+    );
 }
 
 /// A worker whose reply was lost registers again. Its name alone proves nothing, and an ended lease stays ended.

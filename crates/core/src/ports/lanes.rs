@@ -77,6 +77,8 @@ pub struct WorkerRow {
     pub live: bool,
     /// What is left of its lease.
     pub lease_left_ms: u64,
+    /// When this row was read, in milliseconds since 1970 by the database's clock.
+    pub read_at_ms: u64,
     /// Its record, see [`Lanes::set_health`]. A worker that is too old to run next to this one may have none.
     pub health: Option<String>,
 }

@@ -24,5 +24,5 @@ mod trail;
 pub(crate) mod trial;
 
 pub use endpoints::LookupState;
+pub(crate) use scheduler::{CountsByScope, CountsElsewhere, Cycle, Reason, Share, SurveyedRow};
 pub use scheduler::{DestinationState, FlowState, GroupState, LimitUsage, SharedLimit, Slowdown};
-pub(crate) use scheduler::{Reason, Share, SurveyedRow};

@@ -60,10 +60,11 @@ UPDATE {worker} w STRAIGHT_JOIN
 
 /// The workers, which have no lane in the first column, and the lanes of a scope.
 const OWNERSHIP: &str = "
-SELECT NULL, w.worker, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at), w.relay_uid, w.config, w.lane_hash, w.health
+SELECT NULL, w.worker, TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), w.lease_expires_at), w.relay_uid, w.config, w.lane_hash, w.health,
+       TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))
   FROM {worker} w
  UNION ALL
-SELECT l.lane, l.worker, l.term, NULL, NULL, NULL, NULL
+SELECT l.lane, l.worker, l.term, NULL, NULL, NULL, NULL, NULL
   FROM {lane} l WHERE l.scope = ?";
 
 const SET_HEALTH: &str =
@@ -278,6 +279,7 @@ impl Lanes for MysqlStore {
                 live: left_us > 0,
                 lease_left_ms,
                 health,
+                read_at_ms: cells.next::<i64>()?.unsigned_abs() / 1_000,
             });
         }
         ownership.lanes.sort_by_key(|row| row.lane);

@@ -64,10 +64,10 @@ UPDATE {worker} SET health = $3 WHERE worker = $1 AND token = $2 AND lease_expir
 const OWNERSHIP: &str = "
 SELECT w.worker, w.relay_uid, w.config, w.lane_hash, w.lease_expires_at > clock_timestamp(),
        (extract(epoch FROM w.lease_expires_at - clock_timestamp()) * 1000)::bigint, NULL::integer, NULL::bigint,
-       w.health
+       w.health, (extract(epoch FROM clock_timestamp()) * 1000)::bigint
   FROM {worker} w
 UNION ALL
-SELECT l.worker, NULL, NULL, NULL, NULL, NULL, l.lane, l.term, NULL FROM {lane} l WHERE l.scope = $1";
+SELECT l.worker, NULL, NULL, NULL, NULL, NULL, l.lane, l.term, NULL, NULL FROM {lane} l WHERE l.scope = $1";
 
 /// One taker of a scope at a time: two Relays that start together must not both get lanes.
 const SCOPE_LOCK: &str =
@@ -300,6 +300,7 @@ impl Lanes for PostgresStore {
                     live: live.unwrap_or_default(),
                     lease_left_ms: lease_left_ms.and_then(|left| u64::try_from(left).ok()).unwrap_or_default(),
                     health: cells.next()?,
+                    read_at_ms: cells.next::<i64>()?.unsigned_abs(),
                 }),
             }
         }

@@ -203,6 +203,7 @@ impl Lanes for SqliteStore {
                         lane_hash: row.try_get(3)?,
                         live: row.try_get(4)?,
                         health: row.try_get(6)?,
+                        read_at_ms: now_us.unsigned_abs() / 1_000,
                         lease_left_ms: ticks::parse(row.try_get::<&str, _>(5)?)
                             .and_then(|ends| u64::try_from((ends - now_us) / 1_000).ok())
                             .unwrap_or_default(),

@@ -175,6 +175,7 @@ impl Lanes for SqlServerStore {
                 lane_hash,
                 live: ends > now,
                 lease_left_ms,
+                read_at_ms: us(now).unsigned_abs() / 1_000,
                 health,
             });
         }

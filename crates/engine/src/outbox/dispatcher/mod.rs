@@ -52,7 +52,10 @@ use crate::{
     config::RelayConfig,
     lease::LocalLease,
     metrics::Metrics,
-    outbox::evidence::{attempts::Attempts, consensus::Consensus},
+    outbox::{
+        CountsElsewhere,
+        evidence::{attempts::Attempts, consensus::Consensus},
+    },
     spans::Tracer,
     tail::Tail,
 };
@@ -79,6 +82,8 @@ pub(crate) enum Command {
     Shares(Vec<Share>),
     /// What all workers together know about each receiver.
     Consensus(Vec<Consensus>),
+    /// What the throttles of the other workers have counted for each destination.
+    Counts(Vec<CountsElsewhere>),
     /// What users paused. Comes before the first lanes, so that nothing of it is sent after a restart.
     Pauses(Vec<Pause>),
     /// These rows have expired or lost their endpoint, as their errors say.
@@ -387,6 +392,11 @@ impl Dispatcher {
             Command::Consensus(all) => {
                 for (destination, consensus) in all.into_iter().enumerate() {
                     self.scheduler.set_consensus(destination, consensus, now);
+                }
+            }
+            Command::Counts(all) => {
+                for (destination, counts) in all.into_iter().enumerate() {
+                    self.scheduler.set_counts_elsewhere(destination, counts, now);
                 }
             }
             Command::Pauses(pauses) => self.on_pauses(&pauses, now),

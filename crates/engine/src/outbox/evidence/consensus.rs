@@ -1,4 +1,4 @@
-//! What all workers together know about a receiver: whether it is down, and which pace it accepts.
+//! Whether a receiver is down, by what all workers together know about it.
 //!
 //! > The workers see an outage when one worker with all of their messages would.
 //!
@@ -18,7 +18,6 @@ use crate::config::BreakerSettings;
 
 /// A record names up to this many messages of a Destination.
 const MESSAGES_MAX: usize = 32;
-const HOUR: f64 = 3_600.0;
 
 /// What the record of a worker says about the receiver of one Destination.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,18 +29,8 @@ pub struct Observations {
     has_lasted: bool,
     /// The messages of other workers after whose failure this one has had a success.
     ended: BTreeSet<Digest>,
-    /// See [`Findings`]. The pace counts requests in an hour.
-    recoveries: u32,
-    pace: Option<u64>,
-}
-
-/// What the flow control of one worker has found out.
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct Findings {
     /// How often a success has closed a breaker.
-    pub(crate) recoveries: u32,
-    /// Its pace, in requests a second for all lanes.
-    pub(crate) pace: Option<f64>,
+    recoveries: u32,
 }
 
 /// What all workers together know about a receiver.
@@ -52,8 +41,6 @@ pub struct Consensus {
     pub recoveries: u32,
     /// It grows when another worker has had a success, and no new message has failed here since.
     pub successes: u32,
-    /// The mean [pace](Findings::pace) of the other workers.
-    pub pace: Option<f64>,
 }
 
 /// This worker's part in the [`Consensus`] on one Destination.
@@ -96,7 +83,7 @@ impl Tracker {
     pub fn update(
         &mut self,
         others: &[&Observations],
-        findings: Findings,
+        recoveries: u32,
         config: BreakerSettings,
         now: Instant,
     ) -> Observations {
@@ -123,10 +110,7 @@ impl Tracker {
         let of_others = others.iter().fold(0, |sum: u32, it| sum.saturating_add(it.recoveries));
         let has_recovered = std::mem::replace(&mut self.seen_recoveries, of_others) < of_others;
         self.consensus.recoveries = self.consensus.recoveries.wrapping_add(has_recovered.into());
-        let paces = Vec::from_iter(others.iter().filter_map(|it| it.pace).map(|pace| pace as f64 / HOUR));
-        self.consensus.pace = (!paces.is_empty()).then(|| paces.iter().sum::<f64>() / paces.len() as f64);
-        self.own.recoveries = findings.recoveries;
-        self.own.pace = findings.pace.map(|pace| (pace * HOUR).ceil() as u64);
+        self.own.recoveries = recoveries;
         self.own.clone()
     }
 

@@ -68,7 +68,10 @@ use self::{
     writes::{Repeat, WriteFailure, Writes},
 };
 pub use self::{
-    flow::{DestinationState, FlowState, GroupState, LimitUsage, Share, SharedLimit, Slowdown},
+    flow::{
+        CountsByScope, CountsElsewhere, Cycle, DestinationState, FlowState, GroupState, LimitUsage, Share, SharedLimit,
+        Slowdown,
+    },
     message::{Action, Failure, Holder, Loaded, Message, Outgoing, PollScope, Refusal, Stage},
     queues::{Published, Reason, SurveyedRow},
     router::{Decision, Evaluation},
@@ -168,6 +171,11 @@ impl Scheduler {
     /// Takes what all workers together know about each receiver.
     pub fn set_consensus(&mut self, destination: usize, consensus: Consensus, now: Instant) {
         self.report_changes_of(destination, now, |it| it.flow(destination).set_consensus(consensus, now));
+    }
+
+    /// Takes what the throttles of the other workers have counted.
+    pub fn set_counts_elsewhere(&mut self, destination: usize, counts: CountsElsewhere, now: Instant) {
+        self.flow(destination).set_counts_elsewhere(counts, now);
     }
 
     /// Takes the ids of the endpoints that hang, by the records of all workers.

@@ -163,6 +163,7 @@ mod tests {
             lane_hash: hash.to_owned(),
             live,
             lease_left_ms: 1_000,
+            read_at_ms: 0,
             health: None,
         }
     }

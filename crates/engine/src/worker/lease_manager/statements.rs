@@ -101,6 +101,7 @@ impl Statements {
             self.consensus = self.health.consensus();
             self.tell(Command::Consensus(self.consensus.clone()));
         }
+        self.tell(Command::Counts(self.health.counts_elsewhere(&outbox)));
         if own.health.as_deref() != Some(self.health.text()) {
             self.store.set_health(fence, self.health.text()).await?;
         }

@@ -14,7 +14,10 @@ use serde::{Deserialize, Serialize};
 use crate::{
     late::LateMessages,
     lease::AttemptCounts,
-    outbox::evidence::{Digest, Evidence, consensus::Observations},
+    outbox::{
+        CountsByScope,
+        evidence::{Digest, Evidence, consensus::Observations},
+    },
     source_events::{Rejections, SourceEvents},
     worker::shares::Reservations,
 };
@@ -22,7 +25,7 @@ use crate::{
 /// For each lane of the outbox, the last term in which its rows are known to fit the routes.
 pub type CheckedTerms = BTreeMap<Lane, i64>;
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkerRecord {
     /// The version of its program. Records of 0.3 and earlier have none.
@@ -40,6 +43,9 @@ pub struct WorkerRecord {
     /// Its part in the [consensus](crate::outbox::evidence::consensus) on each Destination.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub receivers: BTreeMap<String, Observations>,
+    /// Its requests to receivers that may have a rate limit, by Destination.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub throttles: BTreeMap<String, CountsByScope>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub checked_terms: CheckedTerms,
     #[serde(flatten)]
@@ -153,7 +159,7 @@ impl WorkerRecord {
         let is_in_question = self.findings.connectors.values().any(|it| it.cannot_connect() || it.refusal.is_some())
             || self.receivers.values().any(|it| !it.messages.is_empty());
         let is_serving = !self.rollout.is_candidate && !self.standing.is_aside && self.standing.trouble.is_none();
-        is_serving && self.shares.is_empty() && !is_in_question
+        is_serving && self.shares.is_empty() && self.throttles.is_empty() && !is_in_question
     }
 
     pub fn has_template_of(&self, other: &Self) -> bool {

@@ -6,7 +6,7 @@
 //! ```text
 //!   attempts, connections ──► findings ──┬──► rollout: may this worker become ready?
 //!                                        └──► serving: should it give up its lanes?
-//!   limits, receivers, checked lanes, figures and delays each exchange one section, and know nothing of the others
+//!   limits, receivers, throttles, checked lanes, figures and delays each exchange one section, and know nothing of the others
 //! ```
 
 mod checked;
@@ -18,6 +18,7 @@ mod limits;
 mod receivers;
 mod rollout;
 mod serving;
+mod throttles;
 
 use std::{sync::Arc, time::Duration};
 
@@ -49,7 +50,7 @@ use crate::{
     config::RelayConfig,
     lease::{HealthState, ImpairedWorker, LANE_READ_AT_REST, RolloutState},
     outbox::{
-        Share,
+        CountsElsewhere, Share,
         dispatcher::{DispatcherState, TimeAtCpuLimit},
         evidence::{
             Evidence,
@@ -193,6 +194,7 @@ impl Protocols {
         let workers = Workers { ownership, own_name: name, lane_count, is_stored };
         own.shares = self.limits.reserve(&self.config, &dispatcher, &workers, &self.peers, now);
         own.receivers = receivers::compare(&self.config, &dispatcher, &mut self.attempts.lock(), &self.peers, now);
+        own.throttles = throttles::own_counts(&dispatcher);
         own.delays = delays::find(&self.config, &self.surveyed.borrow(), &dispatcher);
         own.figures = self.figures.count(&self.own.figures, &self.config, self.peers.is_empty(), now);
         if self.config.routes_in_database() {
@@ -262,6 +264,11 @@ impl Protocols {
     /// What all workers together know about each receiver.
     pub fn consensus(&self) -> Vec<Consensus> {
         self.attempts.lock().destinations.iter().map(|it| it.receiver.consensus()).collect()
+    }
+
+    /// What the throttles of the other workers have counted for each Destination. The `ownership` has just been read.
+    pub fn counts_elsewhere(&self, ownership: &LaneOwnership) -> Vec<CountsElsewhere> {
+        throttles::counts_elsewhere(&self.config, &self.peers, ownership)
     }
 
     /// The records of all workers. This one is registered as `name`.

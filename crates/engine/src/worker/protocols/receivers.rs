@@ -27,12 +27,12 @@ pub fn compare(
     let destinations = config.destinations.iter().enumerate();
     for (index, (name, config)) in destinations.filter(|(_, (_, it))| it.endpoints.is_none()) {
         let breaker = config.settings.breaker.unwrap_or_default();
-        let seen = dispatcher.destinations.get(index).map(|it| (it.flow.findings, it.failing));
-        let (findings, failing) = seen.unwrap_or_default();
+        let seen = dispatcher.destinations.get(index).map(|it| (it.flow.recoveries, it.failing));
+        let (recoveries, failing) = seen.unwrap_or_default();
         let others = Vec::from_iter(peers.running().filter_map(|it| it.receivers.get(name)));
         let delivered = peers.running().filter_map(|it| it.figures.attempts.get(name)).map(|it| it.delivered).sum();
         let tracker = &mut attempts.destinations[index].receiver;
-        let own = tracker.update(&others, findings, breaker, now);
+        let own = tracker.update(&others, recoveries, breaker, now);
         tracker.note_deliveries(delivered, failing.is_some());
         receivers.extend((own != Observations::default()).then(|| (name.clone(), own)));
     }

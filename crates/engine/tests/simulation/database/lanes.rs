@@ -111,6 +111,7 @@ impl Database {
             lane_hash: "sim".to_owned(),
             live: worker.lease > judged_at,
             lease_left_ms: u64::try_from((worker.lease - judged_at) / 1_000).unwrap_or_default(),
+            read_at_ms: u64::try_from(self.now() / 1_000).unwrap(),
         });
         LaneOwnership { workers: workers.collect(), lanes: lanes.collect() }
     }

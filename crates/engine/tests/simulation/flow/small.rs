@@ -105,13 +105,15 @@ mod full {
 
     #[tokio::test(start_paused = true)]
     async fn rate_limit_of_all_groups_together_slows_the_destination() {
-        for (tenants, least, percent) in [(1, 1_000, 220), (5, 1_140, 320), (100, 1_160, 130), (1_500, 1_160, 130)] {
+        for tenants in [1, 5, 100, 3_000] {
             let relay = Relay::start(1, by_tenant, rate_limited(20, OK, status(429))).await;
-            relay.insert_each((0..1_500).map(|number| (number % tenants).to_string()));
+            relay.insert_each((0..3_000).map(|number| (number % tenants).to_string()));
             sleep(60 * SECOND).await;
-            let (sent, requests) = (relay.count(State::Sent), relay.receiver.take_requests().len());
-            println!("{tenants} tenants: {sent} in {requests} requests");
-            assert!(sent >= least && requests * 100 < sent * percent, "{tenants} tenants");
+            let (before, learning) = (relay.count(State::Sent), relay.receiver.take_requests().len());
+            sleep(60 * SECOND).await;
+            let (sent, requests) = (relay.count(State::Sent) - before, relay.receiver.take_requests().len());
+            println!("{tenants} tenants: {before} in {learning} requests, then {sent} in {requests}");
+            assert!(sent >= 960 && requests * 100 < sent * 130, "{tenants} tenants");
         }
     }
 

@@ -26,9 +26,10 @@ mod report;
 mod results;
 mod scope;
 mod share;
+mod throttling;
 mod unavailable;
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use queuebox_core::{ports::pauses::Pause, rate::TokenBucket};
 use rand::{SeedableRng, rngs::StdRng};
@@ -41,10 +42,12 @@ use self::{
 };
 pub use self::{
     group::{GroupName, GroupView, Kind},
+    limiter::Cycle,
     permits::{Access, Permit},
     report::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown},
     results::{Outage, Response, is_refusal},
     share::{LimitUsage, Share},
+    throttling::{CountsByScope, CountsElsewhere},
 };
 use super::Map;
 use crate::{config::DestinationConfig, outbox::evidence::consensus::Consensus};
@@ -117,7 +120,7 @@ pub struct Flow {
     failing_groups: u32,
     /// Cohorts that have asked for a permit, in the order of their turns.
     turns: VecDeque<Cohort>,
-    /// When the pace of a group lets one of those cohorts start.
+    /// When the throttle of a group lets one of those cohorts start.
     paced_until: Option<Instant>,
     /// Permits whose requests have not started.
     reserved: usize,
@@ -125,12 +128,13 @@ pub struct Flow {
     crowd_in_flight: usize,
     run: results::FailureRun,
     consensus: Consensus,
+    elsewhere: CountsElsewhere,
     /// Since when the consensus has been an outage, without a success here.
     down_since: Option<Instant>,
     /// How often a success has closed a breaker.
     recoveries: u32,
     history: report::History,
-    /// For the jitter of probes.
+    /// For the jitter of probes and throttles.
     rng: StdRng,
 }
 
@@ -164,6 +168,7 @@ impl Flow {
             crowd_in_flight: 0,
             run: Default::default(),
             consensus: Consensus::default(),
+            elsewhere: CountsElsewhere { sums: CountsByScope::new(), cycle: Cycle::new(now, Duration::ZERO) },
             down_since: None,
             recoveries: 0,
             history: Default::default(),
@@ -277,13 +282,9 @@ impl Flow {
             self.groups[id.group].cohorts[id.kind as usize].has_asked = demand.is_ready(*id);
             demand.is_ready(*id)
         });
-        self.scope.limiter.end_idle_pace(now);
-        self.failing_groups = 0;
-        for index in self.by_name.values() {
-            let group = &mut self.groups[*index];
-            group.scope.limiter.end_idle_pace(now);
-            self.failing_groups += u32::from(group.failures > 0 && !group.scope.breaker.is_open());
-        }
+        self.update_throttles(now);
+        let failing = self.used_groups().filter(|(_, group)| group.failures > 0 && !group.scope.breaker.is_open());
+        self.failing_groups = failing.count() as u32;
     }
 
     fn used_groups(&self) -> impl Iterator<Item = (usize, &Group)> {

@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
+use queuebox_core::Signal;
 use tokio::time::Instant;
 
-use super::{Cohort, Flow, Grouping, breaker::Breaker, results::QUICK_FAILURE};
+use super::{Cohort, Flow, Grouping, breaker::Breaker, is_refusal, results::QUICK_FAILURE};
 use crate::outbox::evidence::consensus::Consensus;
 
 /// The messages of a sample, for all workers and groups together. If the receiver accepts a tenth of the backlog, they all
@@ -32,13 +33,16 @@ impl Flow {
         Some(now - since)
     }
 
-    /// Whether a failure is part of an outage, and so uses no attempt. While the destination accepts nothing, it may last
-    /// for any time. A group that fails while others succeed may only have bad messages, which must become dead letters.
-    pub fn spares_attempts(&self, group: usize, max_attempts: i32, now: Instant) -> bool {
+    /// Whether a failure is part of an outage or due to a rate limit, and so uses no attempt.
+    ///
+    /// While the destination accepts nothing, an outage may last for any time. A group that fails while others succeed may
+    /// only have bad messages, which must become dead letters.
+    pub fn spares_attempts(&self, group: usize, signal: Signal, max_attempts: i32, now: Instant) -> bool {
         let is_short = |lasted: Duration| lasted < self.config.settings.schedule.total(max_attempts);
         let is_total = |lasted: Duration| self.history.has_only_failed_for(lasted, now);
+        let is_outage = self.outage_of(group, now).is_some_and(|lasted| is_total(lasted) || is_short(lasted));
         // A message that allows only one attempt must not be repeated.
-        max_attempts > 1 && self.outage_of(group, now).is_some_and(|lasted| is_total(lasted) || is_short(lasted))
+        max_attempts > 1 && (is_outage || (is_refusal(signal) && self.is_throttling(group)))
     }
 
     pub fn set_consensus(&mut self, new: Consensus, now: Instant) {

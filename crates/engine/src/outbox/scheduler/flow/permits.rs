@@ -122,7 +122,7 @@ impl Flow {
             && self.groups[id.group].scope.limiter.in_flight() >= self.ceiling.div_ceil(SHARES)
     }
 
-    /// How many requests the rate and the pace allow now, after those that have a permit.
+    /// How many requests the rate and the throttle allow now, after those that have a permit.
     fn spare_starts(&self, now: Instant) -> usize {
         let tokens = self.rate.as_ref().map_or(usize::MAX, |rate| rate.available(now.into()));
         if self.scope.limiter.rate().is_some() { 0 } else { tokens.saturating_sub(self.reserved) }
@@ -182,7 +182,9 @@ impl Flow {
             Access::Held => false,
             // A probe does not wait for the time-outs of the requests before it, unless other scopes need the permit.
             Access::Probe => has_permit || self.main_scope().breaker.is_open(),
-            Access::Free => has_permit && [of_all, of_group].iter().all(|it| it.allows(is_suspect, now)),
+            Access::Free => {
+                has_permit && [of_all, of_group].iter().all(|it| it.allows(is_suspect, id.kind == Kind::New, now))
+            }
         }
     }
 
@@ -204,7 +206,7 @@ impl Flow {
 
     fn next_start(&self, now: Instant) -> Option<Instant> {
         let by_rate = self.rate.as_ref().and_then(|rate| rate.wait(now.into())).map(|wait| now + wait);
-        self.throttled_until(now).max(by_rate).max(self.scope.limiter.paced_until(now))
+        self.throttled_until(now).max(by_rate).max(self.scope.limiter.holds_all_until(now))
     }
 
     /// Lets a cohort wait for its turn, unless it already does.
@@ -228,7 +230,8 @@ impl Flow {
         for (index, id) in self.turns.iter().enumerate() {
             let in_flight = self.cohort(*id).in_flight;
             if !self.cohort_may_start(*id, demand, now) {
-                let paced_until = self.groups[id.group].scope.limiter.paced_until(now);
+                let paced_until =
+                    self.groups[id.group].scope.limiter.paced_until(now).max(self.scope.limiter.paced_until(now));
                 self.paced_until = self.paced_until.into_iter().chain(paced_until).min();
             } else if best.is_none_or(|(_, least)| in_flight < least) {
                 best = Some((index, in_flight));
@@ -286,7 +289,9 @@ impl Flow {
                 breaker.schedule_next_probe(&mut self.rng, now);
             }
         }
-        (permit.in_destination, permit.in_group) = (self.scope.limiter.started(now), group.scope.limiter.started(now));
+        let is_new = permit.cohort.kind == Kind::New;
+        permit.in_destination = self.scope.limiter.started(is_new, &mut self.rng, now);
+        permit.in_group = group.scope.limiter.started(is_new, &mut self.rng, now);
         (permit.has_started, self.reserved) = (true, self.reserved - 1);
     }
 

@@ -7,12 +7,10 @@ use rand::Rng;
 use tokio::time::Instant;
 
 use super::{
-    Cohort, DEFAULT_GROUP, Demand, Flow, GroupName, Grouping, Kind, LimitUsage, scope::Scope, unavailable::Unavailable,
+    Cohort, CountsByScope, DEFAULT_GROUP, Demand, Flow, GroupName, Grouping, Kind, LimitUsage, scope::Scope,
+    unavailable::Unavailable,
 };
-use crate::{
-    late::FAILING_NAMED,
-    outbox::{endpoints::CommonFailure, evidence::consensus::Findings},
-};
+use crate::{late::FAILING_NAMED, outbox::endpoints::CommonFailure};
 
 /// How long a limit counts after it kept a message waiting. It is free for moments, such as between two reads.
 const LIMITED_FOR: Duration = Duration::from_secs(5);
@@ -26,9 +24,9 @@ pub struct FlowState {
     pub window: usize,
     /// The worker's share of `limits.maxInFlight`.
     pub ceiling: usize,
-    /// Deliveries per second, while the receiver's refusals set a pace.
+    /// Requests per second, while the receiver's refusals limit them.
     pub pace: Option<f64>,
-    /// Why the window is below its ceiling, or why there is a pace.
+    /// Why the window is below its ceiling, or why requests are throttled.
     pub slowdown: Option<Slowdown>,
     /// Groups that have state.
     pub known_groups: usize,
@@ -54,8 +52,10 @@ pub struct FlowState {
     pub last_failed: Vec<Uuid>,
     /// The newest message in memory, while messages wait for a limit.
     pub last_waiting: Option<Uuid>,
-    /// What the worker tells the others.
-    pub findings: Findings,
+    /// How often a success has closed a breaker.
+    pub(crate) recoveries: u32,
+    /// What the throttles of the other workers need to know.
+    pub(crate) counts: CountsByScope,
     /// Decides the share of the limits that the worker asks the others for.
     pub usage: LimitUsage,
 }
@@ -389,10 +389,8 @@ impl Flow {
             always_fails: self.always_fails(),
             is_common_outage: self.down_since.is_some(),
             last_failed: self.history.failed.clone(),
-            findings: Findings {
-                recoveries: self.recoveries,
-                pace: limiter.rate().map(|rate| rate / self.share_of_lanes),
-            },
+            recoveries: self.recoveries,
+            counts: self.counts_to_share(),
             ..FlowState::default()
         };
         if !self.has_group_by() {

@@ -69,6 +69,7 @@ impl Flow {
         let is_recovery = self.open_breaker(permit.cohort.group).is_some();
         if is_recovery {
             self.excuse_bad_backlog(permit.cohort, now - took);
+            self.throttle_after_outage(permit.cohort.group, now);
         }
         self.close_breakers(permit, true);
         self.end_outage();
@@ -82,6 +83,7 @@ impl Flow {
             scope.forget_rejections();
             scope.limiter.succeeded(entry, took, self.ceiling, now);
         }
+        self.begin_counting(permit, now);
         let cohort = self.cohort_mut(permit.cohort);
         (cohort.has_succeeded, cohort.failures_in_a_row) = (true, 0);
     }
@@ -148,19 +150,18 @@ impl Flow {
     fn note_failure(&mut self, group: usize, permit: &Permit) {
         let group = &mut self.groups[group];
         if group.failures == 0 {
-            group.first_failure = permit.in_destination.number;
+            group.first_failure = permit.in_destination.number();
         }
         group.failures = group.failures.saturating_add(1);
         group.last_failure.clone_from(&self.history.last_failure);
     }
 
-    /// Applies `Retry-After` and tells the limiters. Returns whether a pause or a pace was already dealing with this
+    /// Applies `Retry-After` and tells the limiters. Returns whether a pause or a throttle was already dealing with this
     /// failure, so that it is no matter for the breakers.
     fn slow_down(&mut self, permit: &Permit, fault: &Fault, took: Duration, now: Instant) -> bool {
         let pause = fault.retry_after.filter(|_| self.config.settings.retry_after_scope != RetryAfterScope::Message);
         let pause = pause.unwrap_or_default().min(self.config.settings.schedule.retry_after_max);
-        let own_share = self.share_of_lanes;
-        let (shares_receiver, group) = (self.grouping == Grouping::Shared, &mut self.groups[permit.cohort.group]);
+        let group = &mut self.groups[permit.cohort.group];
         // The first pause counts as one failure, or the breaker would open at once and could outlast it.
         let is_first_pause = group.scope.breaker.failures() + group.backlog_breaker.failures() <= 1;
         let extends_pause = is_first_pause && !pause.is_zero() && group.is_throttled(now);
@@ -168,22 +169,13 @@ impl Flow {
         if !self.config.settings.is_adaptive {
             return extends_pause;
         }
-        let cohort = group.cohort(permit.cohort.kind);
-        let is_hopeless = permit.cohort.kind == Kind::Retry && !cohort.has_succeeded;
-        let is_surprise = cohort.failures_in_a_row == 0 && !is_hopeless;
-        let shared_rate = self.consensus.pace.map(|pace| pace * own_share);
-        let request =
-            FailedRequest { signal: fault.signal, took, is_surprise, is_hopeless, pause, own_share, shared_rate };
+        let request = FailedRequest { signal: fault.signal, took, ended_at: now, pause };
+        group.scope.limiter.failed(permit.in_group, request);
         let is_refusal = is_refusal(fault.signal);
-        let is_paced_in_group = is_refusal && group.scope.limiter.rate().is_some();
-        let shared_rate = shared_rate.filter(|_| self.grouping == Grouping::None);
-        group.scope.limiter.failed(permit.in_group, FailedRequest { shared_rate, ..request });
-        // The rate limit of a few tenants must not slow down the others, so only many groups start a pace for all.
-        if shares_receiver && !is_paced_in_group {
-            let is_surprise = is_surprise && self.failing_groups >= BreakerSettings::default().failures;
-            self.scope.limiter.failed(permit.in_destination, FailedRequest { is_surprise, ..request });
+        if self.grouping == Grouping::Shared && (!is_refusal || self.may_throttle_all_groups()) {
+            self.scope.limiter.failed(permit.in_destination, request);
         }
-        extends_pause || is_paced_in_group || (is_refusal && self.scope.limiter.rate().is_some())
+        extends_pause || (is_refusal && self.is_throttling(permit.cohort.group))
     }
 
     fn was_counted_with_another(&mut self, signal: Signal, began: Instant, now: Instant) -> bool {
@@ -197,7 +189,7 @@ impl Flow {
 
     /// Only a success excuses the failures of earlier requests. A rejection may be the first of a long run.
     fn close_breakers(&mut self, permit: &Permit, is_success: bool) {
-        let request = permit.in_destination.number;
+        let request = permit.in_destination.number();
         self.run = FailureRun { after_request: request, failed_together_at: None };
         self.scope.breaker.close(is_success.then_some(request));
         self.groups[permit.cohort.group].close_breakers(is_success.then_some(request));
@@ -206,7 +198,7 @@ impl Flow {
     /// A failure counts for a scope only if the message was expected to succeed, or was a probe.
     fn count_for_breakers(&mut self, permit: &Permit, signal: Signal, is_probe: bool, began: Instant, now: Instant) {
         let Some(config) = self.config.settings.breaker else { return };
-        let (request, shares_receiver) = (permit.in_destination.number, self.grouping == Grouping::Shared);
+        let (request, shares_receiver) = (permit.in_destination.number(), self.grouping == Grouping::Shared);
         if is_probe {
             self.begin_samples(permit.cohort.group, now);
         }

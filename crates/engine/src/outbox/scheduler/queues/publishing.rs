@@ -90,8 +90,8 @@ impl Queues {
                 }
                 Err(Failure::Attempt(fault)) => {
                     let max_attempts = published.max_attempts.unwrap_or(self.config.outbox.max_attempts);
-                    let is_spared =
-                        fault.class != Class::Refused && outlet.flow.spares_attempts(group, max_attempts, now);
+                    let is_spared = fault.class != Class::Refused
+                        && outlet.flow.spares_attempts(group, fault.signal, max_attempts, now);
                     let is_outage = fault.is_outage || is_spared;
                     if fault.class != Class::NotConnected && (!is_outage || attempt == 0) {
                         message.failed_attempt = Some(failed_attempt(fault, took, &outlet.config));

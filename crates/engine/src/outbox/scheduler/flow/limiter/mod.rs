@@ -1,22 +1,28 @@
 //! Sends fewer requests to a receiver that is overloaded. Only failures make it do so.
 //!
 //! A receiver shows overload in one of two ways. It queues requests until they time out, which the [`window`] prevents.
-//! Or it refuses them at once, which the [`pace`] prevents.
+//! Or it refuses them at once, which the [`throttle`] prevents.
+//!
+//! Old messages are retries, or have waited for a breaker. If only they are refused, new ones must not slow down.
 
-mod pace;
+mod throttle;
 mod window;
 
 use std::time::Duration;
 
 use queuebox_core::Signal;
+use rand::Rng;
 use tokio::time::Instant;
 
-pub use self::window::Entry;
-use self::{pace::Pace, window::Window};
+pub use self::throttle::{Counts, Cycle, Fleet};
+use self::{
+    throttle::{Counted, Throttle},
+    window::Window,
+};
 use super::Slowdown;
 
-/// A pace and a usual response time are measured again after this time, so that no wrong measurement lasts.
-const RELEARN_AFTER: Duration = Duration::from_secs(300);
+/// After this many refusals without a success, old messages may be refused for their content instead of their rate.
+const OLD_REFUSALS: usize = 32;
 
 #[derive(Default)]
 pub struct Limiter {
@@ -24,7 +30,38 @@ pub struct Limiter {
     /// Of these, the requests that are expected to fail.
     suspects: usize,
     window: Window,
-    pace: Pace,
+    refusals: Refusals,
+    /// A new message was refused since the throttle began to count.
+    holds_new_messages: bool,
+    /// So many further refusals of old messages count for the throttle.
+    old_refusals_left: usize,
+}
+
+/// A throttle counts from the first success after a refusal. So an outage, however short, leaves none behind.
+#[derive(Default)]
+enum Refusals {
+    #[default]
+    None,
+    /// Requests with a higher number have started after a refusal.
+    After(u64),
+    /// With the kind of the last refusal.
+    Counted(Box<Throttle>, Slowdown),
+}
+
+/// What a limiter has noted when a request started.
+#[derive(Clone, Copy, Default)]
+pub struct Entry {
+    window: window::Entry,
+    /// `None` if no throttle has counted the request.
+    counted: Option<Counted>,
+    is_new: bool,
+}
+
+impl Entry {
+    /// Requests are numbered in the order in which they start.
+    pub fn number(self) -> u64 {
+        self.window.number
+    }
 }
 
 /// A request that has failed.
@@ -32,16 +69,9 @@ pub struct Limiter {
 pub struct FailedRequest {
     pub signal: Signal,
     pub took: Duration,
-    /// Nothing suggested that messages of its cohort fail.
-    pub is_surprise: bool,
-    /// It is a retry, and no retry of its group has succeeded. Such messages may be refused at any rate.
-    pub is_hopeless: bool,
+    pub ended_at: Instant,
     /// The time for which `Retry-After` stops all requests.
     pub pause: Duration,
-    /// This worker's share of the lanes, up to 1.
-    pub own_share: f64,
-    /// That share of the pace of the other workers.
-    pub shared_rate: Option<f64>,
 }
 
 impl Limiter {
@@ -57,24 +87,37 @@ impl Limiter {
         self.window.size()
     }
 
-    /// Requests a second, while they are paced.
+    fn throttle(&self) -> Option<&Throttle> {
+        if let Refusals::Counted(throttle, _) = &self.refusals { Some(throttle) } else { None }
+    }
+
+    /// Requests a second, while they are throttled.
     pub fn rate(&self) -> Option<f64> {
-        self.pace.rate()
+        self.throttle()?.rate()
     }
 
     pub fn slowdown(&self) -> Option<Slowdown> {
-        self.pace.reason().or((self.window() < usize::MAX).then_some(Slowdown::TimedOut))
+        match &self.refusals {
+            Refusals::Counted(throttle, reason) if throttle.rate().is_some() => Some(*reason),
+            _ => (self.window() < usize::MAX).then_some(Slowdown::TimedOut),
+        }
     }
 
-    /// When the pace lets the next request start, if not now.
+    /// When the throttle lets the next request start, if not now.
     pub fn paced_until(&self, now: Instant) -> Option<Instant> {
-        self.pace.next_start().filter(|at| now < *at)
+        self.throttle()?.next_start().filter(|at| now < *at)
+    }
+
+    /// The same, if that holds for new messages too.
+    pub fn holds_all_until(&self, now: Instant) -> Option<Instant> {
+        self.paced_until(now).filter(|_| self.holds_new_messages)
     }
 
     /// Suspect requests may hang for a reason of their own, so other requests do not wait for them.
-    pub fn allows(&self, is_suspect: bool, now: Instant) -> bool {
+    pub fn allows(&self, is_suspect: bool, is_new: bool, now: Instant) -> bool {
         let ahead = if is_suspect { self.in_flight } else { self.in_flight - self.suspects };
-        ahead < self.window() && self.paced_until(now).is_none()
+        let held_until = if is_new { self.holds_all_until(now) } else { self.paced_until(now) };
+        ahead < self.window() && held_until.is_none()
     }
 
     pub fn enter(&mut self, is_suspect: bool) {
@@ -82,9 +125,12 @@ impl Limiter {
         self.suspects += usize::from(is_suspect);
     }
 
-    pub fn started(&mut self, now: Instant) -> Entry {
-        self.pace.started(now);
-        self.window.started()
+    pub fn started(&mut self, is_new: bool, rng: &mut impl Rng, now: Instant) -> Entry {
+        let counted = match &mut self.refusals {
+            Refusals::Counted(throttle, _) => Some(throttle.started(rng, now)),
+            _ => None,
+        };
+        Entry { window: self.window.started(), counted, is_new }
     }
 
     pub fn leave(&mut self, is_suspect: bool) {
@@ -96,21 +142,66 @@ impl Limiter {
         (self.in_flight, self.suspects) = (0, 0);
     }
 
-    pub fn end_idle_pace(&mut self, now: Instant) {
-        self.pace.end_if_idle(now);
+    pub fn has_refusals(&self) -> bool {
+        !matches!(self.refusals, Refusals::None)
+    }
+
+    pub fn counts_to_share(&self) -> Option<Counts> {
+        self.throttle()?.counts_to_share()
+    }
+
+    /// Whether the success of this request shows that the receiver does not refuse all of them.
+    pub fn follows_refusal(&self, entry: Entry) -> bool {
+        matches!(self.refusals, Refusals::After(number) if entry.number() > number)
+    }
+
+    pub fn begin_counting(&mut self, fleet: Fleet, rng: &mut impl Rng, now: Instant) {
+        self.refusals = Refusals::Counted(Box::new(Throttle::new(fleet, rng, now)), Slowdown::RateLimited);
+        self.holds_new_messages = false;
+    }
+
+    pub fn suspect_limit(&mut self, now: Instant) {
+        if let Refusals::Counted(throttle, _) = &mut self.refusals {
+            throttle.suspect_limit(now);
+        }
+    }
+
+    /// Takes the counts of the other workers. If they have some, this one needs no success of its own to count too.
+    pub fn set_fleet(&mut self, fleet: Fleet, rng: &mut impl Rng, now: Instant) {
+        match &mut self.refusals {
+            Refusals::Counted(throttle, _) if throttle.is_outdated(now) => self.refusals = Refusals::None,
+            Refusals::Counted(throttle, _) => throttle.set_fleet(fleet, now),
+            Refusals::After(_) if fleet.others != Counts::default() => self.begin_counting(fleet, rng, now),
+            Refusals::After(_) | Refusals::None => {}
+        }
     }
 
     pub fn succeeded(&mut self, entry: Entry, took: Duration, ceiling: usize, now: Instant) {
-        self.window.succeeded(entry, took, ceiling, now);
-        self.pace.succeeded();
+        if !entry.is_new {
+            self.old_refusals_left = OLD_REFUSALS;
+        }
+        self.window.succeeded(entry.window, took, ceiling, now);
     }
 
     pub fn failed(&mut self, entry: Entry, request: FailedRequest) {
-        match request.signal {
-            Signal::TimedOut => self.window.timed_out(entry, request.took),
-            Signal::RateLimited => self.pace.refused(Slowdown::RateLimited, request),
-            Signal::Unavailable => self.pace.refused(Slowdown::Unavailable, request),
-            Signal::None | Signal::Rejected(_) | Signal::Failed | Signal::FailedTogether => {}
+        let kind = match request.signal {
+            Signal::TimedOut => return self.window.timed_out(entry.window, request.took),
+            Signal::RateLimited => Slowdown::RateLimited,
+            Signal::Unavailable => Slowdown::Unavailable,
+            Signal::None | Signal::Rejected(_) | Signal::Failed | Signal::FailedTogether => return,
+        };
+        match (&mut self.refusals, entry.counted) {
+            (Refusals::None, _) => self.refusals = Refusals::After(self.window.last_number()),
+            (Refusals::Counted(throttle, _), Some(counted)) if !entry.is_new && self.old_refusals_left == 0 => {
+                throttle.forget(counted)
+            }
+            (Refusals::Counted(throttle, reason), Some(counted)) => {
+                *reason = kind;
+                self.holds_new_messages |= entry.is_new;
+                self.old_refusals_left -= usize::from(!entry.is_new);
+                throttle.refused(counted, request.pause, request.ended_at);
+            }
+            _ => {}
         }
     }
 }

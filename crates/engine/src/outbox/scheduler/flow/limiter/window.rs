@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::RELEARN_AFTER;
+/// The usual response time is measured again after this time, so that no wrong measurement lasts.
+const RELEARN_AFTER: Duration = Duration::from_secs(300);
 
 /// The counters of a window when a request started.
 #[derive(Clone, Copy, Default)]
@@ -39,6 +40,11 @@ impl Window {
     /// A cut has no effect before the first success. Until then the breaker needs requests to find one that works.
     pub fn size(&self) -> usize {
         self.quickest.and(self.size).map_or(usize::MAX, |size| size as usize)
+    }
+
+    /// The number of the request that has started last.
+    pub fn last_number(&self) -> u64 {
+        self.counters.number
     }
 
     pub fn started(&mut self) -> Entry {
