@@ -9,7 +9,7 @@ use queuebox_catalog::{Catalog, open_store};
 use queuebox_core::ports::{Destination, Store, schema::MigrateOptions};
 use queuebox_engine::{
     metrics::Metrics,
-    worker::{Worker, lease_manager::fresh_seed},
+    worker::{Seed, Worker},
 };
 use queuebox_sql_client::Kind;
 use serde_json::{Value, json};
@@ -135,7 +135,7 @@ impl Plan {
         let inner = self.replacement.clone().or_else(|| (!self.is_null).then(|| sink.port.clone()));
         sink.port = Arc::new(Sink::new(inner, seen.clone()));
         let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
-        let worker = Worker::start(config, store.clone(), metrics.clone(), fresh_seed());
+        let worker = Worker::start(config, store.clone(), metrics.clone(), Seed::fresh());
         Ok(Running { worker, store, metrics })
     }
 }

@@ -22,7 +22,7 @@ use queuebox_core::ports::{Source, Store};
 use queuebox_engine::{
     inbox::intake::WebhookReplay,
     metrics::Metrics,
-    worker::{Worker, WorkerConfig, lease_manager::fresh_seed, protocols::HealthOptions, spawn_until},
+    worker::{Seed, Worker, WorkerConfig, protocols::HealthOptions, spawn_until},
 };
 use queuebox_http::DataPort;
 use tokio::{
@@ -253,7 +253,7 @@ impl Prepared {
             time_at_cpu_limit: Some(Arc::new(crate::cpu_limit::time_at_limit)),
         };
         let store = database.database.store.clone();
-        Worker::start_with(parts.worker.clone(), health, store, parts.metrics.clone(), fresh_seed())
+        Worker::start_with(parts.worker.clone(), health, store, parts.metrics.clone(), Seed::fresh())
     }
 }
 

@@ -8,6 +8,22 @@ use queuebox_core::Uuid;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
+/// All that differs between two runs of a worker, apart from what its ports respond.
+#[derive(Debug, Clone, Copy)]
+pub struct Seed {
+    /// Decides names, jitter and the random part of ids.
+    pub number: u64,
+    /// The wall clock's time, in microseconds since 1970.
+    pub now_us: i64,
+}
+
+impl Seed {
+    /// A random number, and the time of this machine.
+    pub fn fresh() -> Self {
+        Self { number: rand::random(), now_us: jiff::Timestamp::now().as_microsecond() }
+    }
+}
+
 /// Makes ids. Shared by everything in a worker that makes rows.
 #[derive(Debug)]
 pub struct Ids {
@@ -24,7 +40,8 @@ impl Ids {
 
     /// With a random seed and the machine's clock.
     pub fn from_environment() -> Self {
-        Self::new(rand::random(), jiff::Timestamp::now().as_microsecond())
+        let Seed { number, now_us } = Seed::fresh();
+        Self::new(number, now_us)
     }
 
     /// A new id.

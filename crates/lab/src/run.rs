@@ -210,7 +210,7 @@ fn start(store: &Arc<dyn Store>, shipping: &Arc<Shipping>) -> anyhow::Result<Wor
         tracer: None,
     };
     let metrics = Arc::new(Metrics::new("lab")?);
-    Ok(Worker::start(config, store.clone(), metrics, queuebox_engine::worker::lease_manager::fresh_seed()))
+    Ok(Worker::start(config, store.clone(), metrics, queuebox_engine::worker::Seed::fresh()))
 }
 
 /// The shipping service, which is told of a crash after it has taken a message.

@@ -299,6 +299,7 @@ impl Forwarder {
             Some(())
         };
         tokio::select! {
+            biased;
             () = stop.cancelled() => {}
             () = tokio::time::sleep(wait) => {}
             () = self.parts.stored.notified(), if wakes => {}

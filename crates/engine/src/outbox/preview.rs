@@ -22,6 +22,7 @@ use super::{
 use crate::{
     condition::{first_match, is_repeatable},
     config::{RelayConfig, Route},
+    ids::Ids,
     metrics::Metrics,
 };
 
@@ -100,7 +101,8 @@ impl Preview {
             };
             (name.clone(), publisher)
         });
-        let directories = store.map(|store| Directories::new(&relay, store, metrics));
+        let directories =
+            store.map(|store| Directories::new(&relay, store, metrics, &Arc::new(Ids::from_environment())));
         Self { publishers: publishers.collect(), directories, relay }
     }
 

@@ -118,6 +118,7 @@ impl Maintenance {
             self.show_outbox();
             let next = recover_at.min(outbox.next).min(inbox.next);
             tokio::select! {
+                biased;
                 () = tokio::time::sleep_until(next.min(now + Duration::from_secs(1))) => {}
                 () = self.count_now.notified() => (outbox.next, inbox.next) = (now, now),
                 () = self.stop.cancelled() => {}

@@ -63,6 +63,7 @@ pub use self::{
     },
     view::{DatabaseWaits, WorkerState, WorkerView},
 };
+pub use crate::ids::Seed;
 use crate::{
     config::RelayConfig,
     ids::Ids,
@@ -168,8 +169,8 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts every task. The schema was checked before. `seed` decides names, jitter and ids.
-    pub fn start(config: WorkerConfig, store: Arc<dyn Store>, metrics: Arc<Metrics>, seed: u64) -> Self {
+    /// Starts every task. The schema was checked before.
+    pub fn start(config: WorkerConfig, store: Arc<dyn Store>, metrics: Arc<Metrics>, seed: Seed) -> Self {
         Self::start_with(config, HealthOptions::default(), store, metrics, seed)
     }
 
@@ -179,9 +180,9 @@ impl Worker {
         health: HealthOptions,
         store: Arc<dyn Store>,
         metrics: Arc<Metrics>,
-        seed: u64,
+        seed: Seed,
     ) -> Self {
-        let ids = Arc::new(Ids::new(seed, jiff::Timestamp::now().as_microsecond()));
+        let ids = Arc::new(Ids::new(seed.number, seed.now_us));
         let wake = Arc::new(Notify::new());
         let stored = Arc::new(Notify::new());
         let stop_tasks = CancellationToken::new();
@@ -214,7 +215,7 @@ impl Worker {
         let (is_quiet_out, is_quiet) = watch::channel(false);
         let (stop_at, stop) = watch::channel(None);
         let (tail, local_lease) = (Tail::default(), watch::Sender::new(None));
-        let directories = Arc::new(Directories::new(&config.relay, &store, &metrics));
+        let directories = Arc::new(Directories::new(&config.relay, &store, &metrics, &ids));
         let check = WithNetwork(health.check.unwrap_or_else(|| config.relay.clone()), directories.clone());
         let time_at_cpu_limit = health.time_at_cpu_limit.clone();
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
@@ -242,11 +243,11 @@ impl Worker {
             is_quiet: is_quiet_out,
             attempts: health.attempts(),
             time_at_cpu_limit,
-            seed: seed.wrapping_add(1),
+            seed: Seed { number: seed.number.wrapping_add(1), ..seed },
         });
         let (lane_count, lane_hash) = (store.lane_count(), store.lane_hash().to_owned());
         let lease_manager = LeaseManager {
-            coordinator: Coordinator::new(config.relay.clone(), lane_count, lane_hash, seed, Instant::now()),
+            coordinator: Coordinator::new(config.relay.clone(), lane_count, lane_hash, seed.number, Instant::now()),
             store: store.clone(),
             commands: commands.clone(),
             reports,

@@ -135,6 +135,7 @@ impl LeasedSource {
         };
         async move {
             tokio::select! {
+                biased;
                 () = lease.wait_for(|state| state.fence.as_ref() != Some(&fence)).map(drop) => {}
                 () = cut_off => {}
             }

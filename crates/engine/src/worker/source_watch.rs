@@ -114,6 +114,7 @@ pub(super) async fn receive(
 ) {
     let intake = Arc::new(WatchedIntake { name, activities, intake, has_admitted: AtomicBool::new(false) });
     tokio::select! {
+        biased;
         () = source.run(intake.clone(), stop) => {}
         () = watch_source(&intake.name, &*source, &intake.has_admitted, &stalls) => {}
         () = watch_lag(&intake.name, &*source, &intake.activities) => {}

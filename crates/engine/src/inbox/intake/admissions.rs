@@ -254,11 +254,12 @@ impl Flusher {
             }
             let may_begin_beside = !waiting.is_empty() && flushes.len() < self.limits.flushes_max;
             tokio::select! {
+                biased;
+                Some(()) = flushes.next(), if !flushes.is_empty() => {}
                 request = requests.recv(), if is_open => match request {
                     Some(request) => waiting.push_back(request),
                     None => is_open = false,
                 },
-                Some(()) = flushes.next(), if !flushes.is_empty() => {}
                 () = tokio::time::sleep_until(next_may_begin), if may_begin_beside => {}
             }
         }

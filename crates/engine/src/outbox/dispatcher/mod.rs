@@ -50,6 +50,7 @@ use super::{
 };
 use crate::{
     config::RelayConfig,
+    ids::Seed,
     lease::LocalLease,
     metrics::Metrics,
     outbox::{
@@ -118,7 +119,7 @@ pub(crate) struct Parts {
     pub is_quiet: watch::Sender<bool>,
     pub attempts: Arc<parking_lot::Mutex<Attempts>>,
     pub time_at_cpu_limit: Option<TimeAtCpuLimit>,
-    pub seed: u64,
+    pub seed: Seed,
 }
 
 pub(crate) struct Dispatcher {
@@ -160,13 +161,13 @@ impl Dispatcher {
             relay: parts.config.clone(),
             directory: parts.directories.get(name).cloned(),
             has_conditions: parts.config.routes.iter().any(|it| it.when.is_some() && it.destinations.contains(name)),
-            started_at_us: jiff::Timestamp::now().as_microsecond(),
+            started_at_us: parts.seed.now_us,
             metrics: parts.metrics.clone(),
             tracer: parts.tracer.clone(),
             growth: GrowthBudget::new(&parts.config),
         });
         Self {
-            scheduler: Scheduler::new(parts.config.clone(), parts.store.lane_count(), parts.seed, now),
+            scheduler: Scheduler::new(parts.config.clone(), parts.store.lane_count(), parts.seed.number, now),
             publishers: publishers.map(Arc::new).collect(),
             publishes: JoinSet::new(),
             evaluations: JoinSet::new(),

@@ -75,7 +75,7 @@ impl Directory {
                 if is_gone {
                     (fault.class, results.failures) = (Class::Refused, None);
                 }
-                let last = FailedAttempt::at_endpoint(jiff::Timestamp::now().as_microsecond(), 0, fault);
+                let last = FailedAttempt::at_endpoint(self.clock.now_us(), 0, fault);
                 let failures = results.failures.get_or_insert_with(|| Failures {
                     fault: fault.clone(),
                     is_gone,

@@ -49,6 +49,7 @@ use super::{
 use crate::{
     condition,
     config::{DestinationConfig, RelayConfig},
+    ids::Ids,
     metrics::Metrics,
 };
 
@@ -74,6 +75,7 @@ pub struct Directory {
     settings: Arc<EndpointsFrom>,
     store: Arc<dyn Store>,
     metrics: Arc<Metrics>,
+    clock: Arc<Ids>,
     by_id: Lookup,
     by_tenant: Lookup,
     /// Endpoints by their ids, each with the start of its lookup.
@@ -124,7 +126,7 @@ impl Recipients {
 }
 
 impl Directories {
-    pub fn new(relay: &Arc<RelayConfig>, store: &Arc<dyn Store>, metrics: &Arc<Metrics>) -> Self {
+    pub fn new(relay: &Arc<RelayConfig>, store: &Arc<dyn Store>, metrics: &Arc<Metrics>, clock: &Arc<Ids>) -> Self {
         let directories = relay.destinations.iter().filter_map(|(name, destination)| {
             let directory = Directory {
                 name: name.clone(),
@@ -132,6 +134,7 @@ impl Directories {
                 settings: destination.endpoints.clone()?,
                 store: store.clone(),
                 metrics: metrics.clone(),
+                clock: clock.clone(),
                 by_id: Lookup::default(),
                 by_tenant: Lookup::default(),
                 cache: Mutex::default(),
@@ -267,7 +270,7 @@ impl Directory {
     pub(super) async fn subscribers(&self, row: &OutboxRow) -> Result<Vec<Arc<Endpoint>>, Decision> {
         let found = self.of_tenant(row).await?;
         // What counts is when the message came due, however long it has waited for a worker since.
-        let age_us = jiff::Timestamp::now().as_microsecond().saturating_sub(row.created_at_us);
+        let age_us = self.clock.now_us().saturating_sub(row.created_at_us);
         let waited = Duration::from_micros(row.due_in_us.saturating_neg().min(age_us).try_into().unwrap_or(0));
         let is_recent = |disabled_for: Duration| disabled_for.saturating_sub(waited) < self.settings.keep_missed_for;
         let current = found.iter().filter(|it| it.disabled_for.is_none_or(is_recent));

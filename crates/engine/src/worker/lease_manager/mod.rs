@@ -19,7 +19,7 @@ use futures::{
     future::{BoxFuture, Fuse, OptionFuture},
 };
 use queuebox_core::{
-    Fault, LaneSet, Uuid,
+    Fault, LaneSet,
     ports::{Scope, Store},
 };
 use tokio::{
@@ -131,9 +131,4 @@ impl LeaseManager {
         self.holding.send_if_modified(|known| std::mem::replace(known, holding) != *known);
         status::update(&self.state, |state| self.coordinator.describe(state));
     }
-}
-
-/// A random seed for production; tests give their own.
-pub fn fresh_seed() -> u64 {
-    u64::from_ne_bytes(Uuid::new_v4().as_bytes()[..8].try_into().unwrap_or([0; 8]))
 }
