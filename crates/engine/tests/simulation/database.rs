@@ -127,6 +127,8 @@ pub struct Database {
     pub pauses: Mutex<BTreeMap<&'static str, (Instant, Instant)>>,
     /// What the workers listen to.
     pub listeners: Mutex<Vec<Arc<tokio::sync::Notify>>>,
+    /// The workers that have connected.
+    pub lines: std::sync::atomic::AtomicU64,
     /// How often it was polled.
     pub polls: std::sync::atomic::AtomicU64,
     pub queue_reads: std::sync::atomic::AtomicUsize,
@@ -174,6 +176,7 @@ impl Database {
             topic_of_payload: Default::default(),
             pauses: Mutex::default(),
             listeners: Mutex::default(),
+            lines: 0.into(),
             polls: 0.into(),
             queue_reads: 0.into(),
         })

@@ -19,6 +19,7 @@ mod freshness;
 mod growth;
 mod health;
 mod invariants;
+mod judge;
 mod limits;
 mod rates;
 mod rest;
@@ -191,6 +192,14 @@ const SEEDS_PER_KIND: u64 = 75;
 fn one_world_of_each_kind_keeps_the_guarantees() {
     for kind in KINDS {
         run_kind(kind, std::iter::once(0));
+    }
+}
+
+#[test]
+fn each_kind_of_world_repeats_from_its_seed() {
+    for kind in KINDS {
+        println!("{}", kind.name);
+        judge::twice(|| run_kind(kind, std::iter::once(1)));
     }
 }
 

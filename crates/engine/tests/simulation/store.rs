@@ -1,7 +1,9 @@
 //! The store port of one worker: the shared database, reached over a line on which requests and replies get lost.
 
 use std::{
+    cell::Cell,
     collections::{HashMap, HashSet},
+    hash::{BuildHasher, Hash},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -10,6 +12,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use foldhash::quality::FixedState;
 use queuebox_core::{
     Fault, FaultCode, LaneSet, Uuid,
     message::{Forward, NewInboxRow, Position, PushRow, RowVersion, State},
@@ -44,6 +47,20 @@ pub const UNREADABLE: &str = "a.unreadable";
 /// For each message that a worker read, what stood before it in its queue.
 pub type Ahead = Arc<Mutex<HashMap<Uuid, Vec<Uuid>>>>;
 
+thread_local! {
+    /// A digest of the calls of all workers and their times. All workers of a world run on the thread of their test.
+    static FINGERPRINT: Cell<u64> = const { Cell::new(0) };
+}
+
+pub fn take_fingerprint() -> u64 {
+    FINGERPRINT.take()
+}
+
+/// A generator that shares no numbers with those of other seeds.
+pub fn generator(seed: impl Hash) -> StdRng {
+    StdRng::seed_from_u64(FixedState::default().hash_one(seed))
+}
+
 pub struct Line {
     ahead: Ahead,
     pub database: Arc<Database>,
@@ -55,7 +72,9 @@ pub struct Line {
     /// Whether that must be one at a time, as with `onSent: Delete`.
     deletes_parents: bool,
     weather: Weather,
-    rng: Mutex<StdRng>,
+    seed: u64,
+    /// One for each kind of call. So a change of one statement does not move the delays and faults of the others.
+    generators: Mutex<HashMap<&'static str, StdRng>>,
     /// After this nothing goes wrong any more.
     pub calm: Arc<AtomicBool>,
     /// The process behind this line is dead: its calls never come back.
@@ -103,7 +122,8 @@ impl Line {
             settles_children: Default::default(),
             deletes_parents: seed % 2 == 1,
             weather,
-            rng: Mutex::new(StdRng::seed_from_u64(seed)),
+            seed,
+            generators: Mutex::default(),
             calm,
             dead,
             stuck: Arc::default(),
@@ -147,16 +167,20 @@ impl Line {
         }
     }
 
-    async fn pause(&self) {
-        let us = self.rng.lock().unwrap().random_range(self.delay_min_us..self.delay_max_us);
+    fn draw<T>(&self, kind: &'static str, draw: impl FnOnce(&mut StdRng) -> T) -> T {
+        draw(self.generators.lock().unwrap().entry(kind).or_insert_with(|| generator((self.seed, kind))))
+    }
+
+    async fn pause(&self, kind: &'static str) {
+        let us = self.draw(kind, |rng| rng.random_range(self.delay_min_us..self.delay_max_us));
         tokio::time::sleep(Duration::from_micros(us)).await;
         if self.dead.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
         }
     }
 
-    fn strikes(&self, chance: f64) -> bool {
-        chance > 0.0 && !self.calm.load(Ordering::SeqCst) && self.rng.lock().unwrap().random_bool(chance)
+    fn strikes(&self, kind: &'static str, chance: f64) -> bool {
+        chance > 0.0 && !self.calm.load(Ordering::SeqCst) && self.draw(kind, |rng| rng.random_bool(chance))
     }
 
     /// The answer to a batch that holds a row which a trigger refuses.
@@ -198,19 +222,29 @@ impl Line {
         }
     }
 
+    /// The function in which `work` is written names the kind of this call.
     pub async fn call<T>(&self, work: impl Fn(&Database) -> Result<T, Fault>) -> Result<T, Fault> {
+        self.call_of_kind(std::any::type_name_of_val(&work), work).await
+    }
+
+    async fn call_of_kind<T>(
+        &self,
+        kind: &'static str,
+        work: impl Fn(&Database) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        FINGERPRINT.set(FixedState::default().hash_one((FINGERPRINT.get(), kind, self.seed, self.database.now())));
         *self.calls.lock().unwrap() += 1;
-        self.pause().await;
-        if self.database.is_away.load(Ordering::SeqCst) || self.strikes(self.weather.lost_request) {
+        self.pause(kind).await;
+        if self.database.is_away.load(Ordering::SeqCst) || self.strikes(kind, self.weather.lost_request) {
             return Err(Fault::transient("lost_request", "the connection was lost"));
         }
         let mut result = work(&self.database);
-        self.pause().await;
-        if self.strikes(self.weather.doubled) {
+        self.pause(kind).await;
+        if self.strikes(kind, self.weather.doubled) {
             result = work(&self.database);
-            self.pause().await;
+            self.pause(kind).await;
         }
-        if self.strikes(self.weather.lost_reply) {
+        if self.strikes(kind, self.weather.lost_reply) {
             return Err(Fault::transient("lost_reply", "the connection was lost"));
         }
         result
@@ -234,7 +268,7 @@ impl Outbox for Line {
         // The survey only reads, and may do that next to the dispatcher and in lanes that have just been given away.
         if settles.is_empty() && read.is_some_and(|read| read.payload_max == 0) {
             self.has_read_lanes.fetch_or(read.is_some_and(|read| !read.rows.is_empty()), Ordering::SeqCst);
-            let polled = self.call(|database| database.poll(fence, &[], read)).await?;
+            let polled = self.call_of_kind("survey", |database| database.poll(fence, &[], read)).await?;
             *self.watched.lock().unwrap() += polled.scanned.len();
             if !self.watching_takes.is_zero() {
                 tokio::time::sleep(self.watching_takes).await;
@@ -254,7 +288,7 @@ impl Outbox for Line {
         } else if self.reads.load(Ordering::SeqCst) {
             SETTLED_BESIDE.fetch_add(1, Ordering::SeqCst);
         }
-        if !settles.is_empty() && self.strikes(self.weather.locked) {
+        if !settles.is_empty() && self.strikes("lock", self.weather.locked) {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         let passed = self.database.lock().passed;

@@ -20,12 +20,17 @@ impl Tier {
     /// This tier's part of a test that has `count` seeds by default.
     pub fn seeds(self, count: u64) -> Range<u64> {
         let (quick, thorough) = (count.div_ceil(25), count.div_ceil(5));
-        match self {
+        let part = match self {
             Self::Quick => 0..quick,
             Self::Thorough => quick..thorough,
             Self::Full => thorough..(count * setting("QUEUEBOX_WORLDS").unwrap_or(0).max(WORLDS)).div_ceil(WORLDS),
-        }
+        };
+        first_seed() + part.start..first_seed() + part.end
     }
+}
+
+pub fn first_seed() -> u64 {
+    setting("QUEUEBOX_FIRST_SEED").unwrap_or(0)
 }
 
 /// The number in an environment variable.

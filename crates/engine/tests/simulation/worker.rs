@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    hash::BuildHasher,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -11,14 +10,12 @@ use std::{
 };
 
 use async_trait::async_trait;
-use foldhash::fast::FixedState;
 use queuebox_core::{
     Fault, FaultCode, LaneSet, Uuid,
     message::State,
     pattern::Pattern,
     ports::{Delivery, Destination, Fence, lanes::Registration},
     retry::RetrySchedule,
-    routing::Router,
     settings::RetryAfterScope,
 };
 use queuebox_engine::{
@@ -26,21 +23,24 @@ use queuebox_engine::{
     inbox::intake::AdmissionLimits,
     metrics::Metrics,
     outbox::SharedLimit,
-    worker::{Worker, WorkerConfig, protocols::HealthOptions},
+    worker::{Seed, Worker, WorkerConfig, protocols::HealthOptions},
 };
+use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     database::{Database, PAYLOAD, Row},
     faults::{Sabotage, Weather},
     limits::row,
-    store::Line,
+    store::{Line, generator},
 };
 
 const LEASE: Duration = Duration::from_secs(6);
 
 pub fn line(database: &Arc<Database>, weather: Weather) -> Line {
-    Line::new(database.clone(), weather, 1, Arc::default(), Arc::default(), Arc::default())
+    // An odd seed has `onSent: Delete`.
+    let seed = 2 * database.lines.fetch_add(1, Ordering::SeqCst) + 1;
+    Line::new(database.clone(), weather, seed, Arc::default(), Arc::default(), Arc::default())
 }
 
 pub fn database() -> Arc<Database> {
@@ -66,9 +66,7 @@ pub fn start_with_health(
     change: impl FnOnce(&mut RelayConfig),
 ) -> Worker {
     let config = config(destination, change);
-    // Workers that make copies must not draw the same ids.
-    let relay = &config.relay;
-    let seed = if relay.routes_in_database() { FixedState::default().hash_one(&relay.worker_name) } else { 1 };
+    let seed = Seed { number: generator(&config.relay.worker_name).random(), now_us: store.database.now() };
     Worker::start_with(config, health, Arc::new(store), Arc::new(Metrics::new("sim").unwrap()), seed)
 }
 

@@ -24,7 +24,7 @@ use queuebox_engine::{
     config::{Bounds, BreakerSettings, DeliverySettings, DestinationConfig, OutboxSettings, RelayConfig, Route},
     inbox::intake::AdmissionLimits,
     metrics::Metrics,
-    worker::{Worker, WorkerConfig},
+    worker::{Seed, Worker, WorkerConfig},
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::{sync::mpsc, time::Instant};
@@ -225,6 +225,7 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
         sources: Vec::new(),
         tracer: None,
     };
+    let seed = Seed { number: seed, now_us: world.database.now() };
     let worker = Worker::start(config, store, Arc::new(Metrics::new("sim").unwrap()), seed);
     Process { number, worker, dead }
 }

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     database::{Database, Row},
-    flow::scaling::judge_seeds,
+    judge::judge_seeds,
     limits::row,
     tiers::{Tier, in_tiers},
     worker::database,

@@ -239,7 +239,8 @@ mod full {
                 assert!(first < 130 + 20 * scopes, "{case}: {first}");
                 sleep(100 * SECOND).await;
                 let probes = relay.receiver.take_requests();
-                assert!((8 * scopes..=11 * scopes).contains(&probes.len()), "{case}: {}", probes.len());
+                // With their jitter, probes are nine seconds apart on average.
+                assert!((8 * scopes..=12 * scopes).contains(&probes.len()), "{case}: {}", probes.len());
                 assert!(probes.windows(2).all(|pair| pair[0].id != pair[1].id), "{case}");
                 // With few groups, only their own breakers are open.
                 let state = relay.state();

@@ -6,6 +6,7 @@ mod failures;
 mod generated;
 mod groups;
 mod outages;
+mod rate_limits;
 mod receivers;
 pub mod scaling;
 mod small;

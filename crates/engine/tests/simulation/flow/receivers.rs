@@ -40,6 +40,18 @@ pub fn rate_limited(limit: u32, success: Reply, refusal: Reply) -> impl FnMut(&R
     }
 }
 
+/// Accepts `burst` requests at once, and `per_second` in the long run.
+pub fn token_bucket(per_second: u32, burst: u32, success: Reply, refusal: Reply) -> impl FnMut(&Request) -> Reply {
+    let (interval, mut full_at) = (SECOND / per_second, Duration::ZERO);
+    move |request| {
+        if full_at > request.at + interval * (burst - 1) {
+            return refusal.clone();
+        }
+        full_at = full_at.max(request.at) + interval;
+        success.clone()
+    }
+}
+
 /// Queues requests for its threads, and also works on those whose sender has given up.
 pub fn threads(count: usize, work: Duration) -> impl FnMut(&Request) -> Reply {
     let mut free_at = vec![Duration::ZERO; count];

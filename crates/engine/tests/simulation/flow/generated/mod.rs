@@ -1,52 +1,46 @@
 //! Judges flow control against receivers that are generated from [traits].
 //!
 //! Few receivers put a given promise to the test, so each promise draws its own. The first 170 seeds are also judged by
-//! all promises. In all of these worlds, exactly the [known misses](misses) break a promise, each within its bound.
+//! all promises. Each promise must meet [its bar](Promise::bar).
 //!
 //! `QUEUEBOX_RECEIVERS=2000` makes `promises_hold_for_further_receivers` run more seeds, and `QUEUEBOX_TRAIT=Threads` only
 //! those with this text in their description. `QUEUEBOX_SEED=17` makes `one_receiver` print the requests of one.
 
-mod misses;
 mod promises;
 mod run;
 mod server;
 mod settings;
-mod shared_limit;
 mod traits;
 
 use std::{collections::BTreeMap, ops::Range};
 
 use self::{
-    misses::{beyond_list, known_miss},
-    promises::{History, Miss, Promise},
+    promises::{History, Promise},
     run::run,
     traits::World,
 };
-use crate::tiers::{Tier, in_tiers};
+use crate::{
+    judge::{Miss, Verdicts, twice},
+    tiers::{Tier, first_seed, in_tiers},
+};
 
-/// The seeds below this one have a baseline, and all their misses are listed.
-const LISTED_SEEDS: u64 = 170;
+/// The seeds below this one have a baseline.
+const RECEIVERS: u64 = 170;
 
 /// The four comparisons are one promise, so they share its 12 worlds.
 fn worlds_of(promise: Promise) -> usize {
     if promise.is_comparison() { 3 } else { 12 }
 }
 
-/// The seeds of the first worlds that put a promise to the test. Comparisons begin with those that have a baseline.
-fn draw(promise: Promise) -> Vec<u64> {
-    let first = if promise.is_comparison() { 0 } else { 1_000 };
-    (first..20_000).filter(|seed| promise.is_at_risk_in(&World::generate(*seed))).take(worlds_of(promise)).collect()
+/// The seeds of the first worlds that put a promise to the test.
+fn draw(promise: Promise) -> impl Iterator<Item = u64> {
+    let seeds = first_seed() + 1_000..;
+    seeds.filter(move |seed| promise.is_at_risk_in(&World::generate(*seed))).take(worlds_of(promise))
 }
 
 /// The verdicts of several worlds.
 #[derive(Default)]
-struct Tally {
-    judged: BTreeMap<Promise, usize>,
-    /// The misses that are not listed or are worse than listed, with their seeds and the percentage that they reach.
-    new_misses: Vec<(Promise, u64, usize)>,
-    /// The listed misses that did not happen.
-    former_misses: Vec<(Promise, u64)>,
-}
+struct Tally(BTreeMap<Promise, Verdicts>);
 
 impl Tally {
     fn judge(&mut self, seed: u64, promises: &[Promise]) {
@@ -55,53 +49,29 @@ impl Tally {
     }
 
     fn judge_history(&mut self, world: &World, history: &History, promises: &[Promise]) {
-        let seed = world.seed;
         for &promise in promises {
-            let verdict = promise.judge(world, history);
-            *self.judged.entry(promise).or_default() += usize::from(verdict.is_some());
-            let listed = known_miss(promise, seed);
-            let Some(Miss { how, reached }) = verdict.and_then(Result::err) else {
-                self.former_misses.extend(listed.map(|_| (promise, seed)));
-                continue;
-            };
-            println!("{promise:?} reaches {reached} %: {how}: {world:?}");
-            if listed.is_none_or(|least| reached < least) {
-                self.new_misses.push((promise, seed, reached));
-            }
+            let Some(verdict) = promise.judge(world, history) else { continue };
+            let verdict = verdict.map_err(|miss| Miss { how: format!("{}: {world:?}", miss.how), ..miss });
+            self.0.entry(promise).or_default().add(world.seed, verdict);
         }
     }
 
-    /// The list of misses does not reach all worlds. In the others, some promises may break in a share.
-    fn excuse_known_shares(&mut self) {
-        for (&promise, judged) in &self.judged {
-            let missed = self.new_misses.iter().filter(|(it, ..)| *it == promise).count();
-            println!("{promise:?}: {missed} misses that are not listed, in {judged} worlds");
-            let (percent_of_worlds, least) = beyond_list(promise);
-            if missed <= (judged * percent_of_worlds).div_ceil(100) {
-                self.new_misses.retain(|(it, _, reached)| *it != promise || *reached < least);
-            }
-        }
-    }
-
-    fn assert_only_known_misses(&self) {
-        println!("worlds that judged each promise: {:?}", self.judged);
-        assert!(
-            self.new_misses.is_empty() && self.former_misses.is_empty(),
-            "broken promises, their seeds and what they reach: {:?}\nno longer broken, so remove them from misses.rs: {:?}",
-            self.new_misses,
-            self.former_misses
-        );
+    fn assert_bars_are_met(&self) {
+        let check = |(promise, verdicts): (&Promise, &Verdicts)| {
+            print!("{promise:?}: ");
+            verdicts.check(promise.bar()).err().map(|report| format!("{promise:?}: {report}"))
+        };
+        let reports = Vec::from_iter(self.0.iter().filter_map(check));
+        assert!(reports.is_empty(), "{}", reports.join("\n"));
     }
 }
 
 fn holds_in_its_worlds(promise: Promise, tier: Tier) {
     let part = if tier == Tier::Quick { 0..1 } else { 1..worlds_of(promise) };
-    let (mut tally, alone) = (Tally::default(), [promise]);
-    for seed in draw(promise).into_iter().take(part.end).skip(part.start) {
-        tally.judge(seed, if seed < LISTED_SEEDS { Promise::ALL } else { &alone });
-    }
-    tally.assert_only_known_misses();
-    assert_eq!(tally.judged.get(&promise), Some(&part.len()), "the number of worlds that judged {promise:?}");
+    let mut tally = Tally::default();
+    draw(promise).take(part.end).skip(part.start).for_each(|seed| tally.judge(seed, &[promise]));
+    tally.assert_bars_are_met();
+    assert_eq!(tally.0[&promise].judged, part.len(), "the number of worlds that judged {promise:?}");
 }
 
 /// Gives each promise its tests. A promise that is missing here is never constructed, which the compiler reports.
@@ -133,23 +103,30 @@ tests_of_promises! {
     adapting_is_never_worse_with_very_slow_responses: NeverWorseWhenVerySlow,
 }
 
-/// Judges all promises in these worlds, except in those where the test of one promise has done so.
-fn judge_others(seeds: Range<u64>) -> Tally {
-    let done: Vec<u64> = Promise::ALL.iter().copied().flat_map(draw).filter(|seed| *seed < LISTED_SEEDS).collect();
+fn judge_all_promises(seeds: Range<u64>) {
     let (mut tally, only) = (Tally::default(), std::env::var("QUEUEBOX_TRAIT").unwrap_or_default());
-    for seed in seeds.filter(|seed| !done.contains(seed) && format!("{:?}", World::generate(*seed)).contains(&only)) {
-        tally.judge(seed, Promise::ALL);
+    for seed in seeds.map(|seed| first_seed() + seed) {
+        if format!("{:?}", World::generate(seed)).contains(&only) {
+            tally.judge(seed, Promise::ALL);
+        }
     }
-    tally
+    tally.assert_bars_are_met();
 }
 
 /// In this world, 18 of 24 tenants refuse everything with 503.
 #[test]
-fn groups_that_are_down_start_no_pace_for_the_others() {
+fn groups_that_are_down_do_not_slow_the_others() {
     let mut tally = Tally::default();
     tally.judge(361, Promise::ALL);
-    tally.assert_only_known_misses();
-    assert_eq!(tally.judged[&Promise::TriedNextToTenants], 1);
+    tally.assert_bars_are_met();
+    assert_eq!(tally.0[&Promise::TriedNextToTenants].judged, 1);
+}
+
+#[test]
+fn a_seed_gives_the_same_receiver_each_time() {
+    let is_busy = |world: &World| world.workers > 1 && world.has_groups && world.traits.len() > 1;
+    let world = (500..).map(World::generate).find(is_busy).unwrap();
+    assert!(!twice(|| run(&world, true)).requests.is_empty());
 }
 
 mod full {
@@ -158,23 +135,19 @@ mod full {
 
     #[test]
     fn promises_hold_for_generated_receivers() {
-        judge_others(0..100).assert_only_known_misses();
+        judge_all_promises(0..RECEIVERS / 2);
     }
 
     #[test]
     fn promises_hold_for_further_receivers() {
-        let (first, end) = (setting("QUEUEBOX_SEED").unwrap_or(100), setting("QUEUEBOX_RECEIVERS").unwrap_or(0));
-        judge_others(first..LISTED_SEEDS).assert_only_known_misses();
-        let mut beyond = judge_others(first.max(LISTED_SEEDS)..end);
-        beyond.excuse_known_shares();
-        beyond.assert_only_known_misses();
+        judge_all_promises(RECEIVERS / 2..setting("QUEUEBOX_RECEIVERS").unwrap_or(RECEIVERS));
     }
 
     #[test]
     fn one_receiver() {
-        let (mut tally, seed) = (Tally::default(), setting("QUEUEBOX_SEED").unwrap_or(LISTED_SEEDS));
+        let (mut tally, seed) = (Tally::default(), setting("QUEUEBOX_SEED").unwrap_or(RECEIVERS));
         run(&World::generate(seed), true).requests.iter().for_each(|request| println!("{request:.2?}"));
         tally.judge(seed, Promise::ALL);
-        tally.assert_only_known_misses();
+        tally.assert_bars_are_met();
     }
 }

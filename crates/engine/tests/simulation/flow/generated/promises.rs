@@ -6,6 +6,7 @@ use super::{
     server::Request,
     traits::{Failure, LENGTH, Limit, MAX_IN_FLIGHT, Part, SPELL_BEGINS, Trait, World},
 };
+use crate::judge::{self, Bar, Miss};
 
 /// The default of `breaker.openFor`.
 const OPEN_FOR: f64 = 10.0;
@@ -19,13 +20,6 @@ pub struct History {
 
 /// `None` if the promise says nothing about the world.
 pub type Verdict = Option<Result<(), Miss>>;
-
-/// How a promise was broken.
-pub struct Miss {
-    pub how: String,
-    /// The percentage of the promise that was kept, or 0 if it has no such measure.
-    pub reached: usize,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Promise {
@@ -63,6 +57,16 @@ impl Promise {
             Self::WaitingIsFree => waiting_is_free(world, history),
             _ if self == comparison_for(world) => adapting_is_never_worse(world, history),
             _ => None,
+        }
+    }
+
+    pub fn bar(self) -> Bar {
+        match self {
+            Self::LittleWaste => Bar { percentile: 85, floor: 88 },
+            Self::LittleWasteShared => Bar { percentile: 85, floor: 60 },
+            Self::NeverWorseWithLimitAndBacklog => Bar { percentile: 80, floor: 60 },
+            Self::NeverWorseWhenVerySlow | Self::NeverWorseWithSeveralTraits => Bar { percentile: 97, floor: 50 },
+            _ => Bar::ALWAYS,
         }
     }
 
@@ -112,9 +116,8 @@ fn demand(holds: bool, otherwise: String) -> Verdict {
     demand_share(if holds { 1.0 } else { 0.0 }, otherwise)
 }
 
-/// The promise holds if `share` is at least 1.
 fn demand_share(share: f64, how: String) -> Verdict {
-    Some(if share >= 1.0 { Ok(()) } else { Err(Miss { how, reached: (share * 100.0) as usize }) })
+    Some(judge::demand_share(share, || how))
 }
 
 impl History {
@@ -193,7 +196,7 @@ fn new_message_is_tried(world: &World, history: &History) -> Verdict {
 }
 
 fn retries_keep_their_schedule(world: &World, history: &History) -> Verdict {
-    // A pace or `Retry-After` applies to retries too, and only these two statuses cause one.
+    // A throttle or `Retry-After` applies to retries too, and only these two statuses cause one.
     let [Trait::Failing(Part::Random(_), Failure::Status(status))] = world.traits[..] else { return None };
     let has_free_places = world.response_time < 1.0 || (world.response_time == 1.0 && world.backlog == 0);
     if matches!(status, 429 | 503) || !has_free_places {

@@ -1,8 +1,9 @@
 //! Responds to requests as the traits of a world say.
 
-use rand::{RngExt, SeedableRng, rngs::StdRng};
+use rand::RngExt;
 
 use super::traits::{Failure, Limit, Part, SPELL_BEGINS, Trait, World};
+use crate::store::generator;
 
 /// The time that a refusal takes.
 const QUICK: f64 = 0.01;
@@ -21,7 +22,8 @@ pub struct Request {
 
 pub struct Server {
     world: World,
-    rng: StdRng,
+    /// How often each message has begun a request.
+    tries: Vec<u64>,
     /// When each thread has finished its queue.
     threads: Vec<f64>,
     /// How much of the limit is used, and when that was counted.
@@ -31,8 +33,7 @@ pub struct Server {
 
 impl Server {
     pub fn new(world: World) -> Self {
-        let rng = StdRng::seed_from_u64(world.seed);
-        Self { world, rng, threads: Vec::new(), used: (0.0, 0.0), requests: Vec::new() }
+        Self { tries: vec![0; world.messages()], world, threads: Vec::new(), used: (0.0, 0.0), requests: Vec::new() }
     }
 
     pub fn accepts_connections(&self, now: f64) -> bool {
@@ -68,11 +69,14 @@ impl Server {
 
     /// Returns the response time, or a failure with the time that it is expected to last.
     fn serve(&mut self, messages: &[usize], now: f64) -> Result<f64, (Failure, f64)> {
-        let mut takes = self.world.response_time * self.rng.random_range(0.9..1.1);
+        // What chance does to a request does not depend on the requests of other messages.
+        self.tries[messages[0]] += 1;
+        let mut rng = generator((self.world.seed, messages[0], self.tries[messages[0]]));
+        let mut takes = self.world.response_time * rng.random_range(0.9..1.1);
         for it in self.world.traits.clone() {
             match it {
                 Trait::Spell(length, failure) if is_in_spell(length, now) => return Err((failure, 1.0)),
-                Trait::Failing(Part::Random(share), failure) if self.rng.random_bool(share) => {
+                Trait::Failing(Part::Random(share), failure) if rng.random_bool(share) => {
                     return Err((failure, 1.0));
                 }
                 Trait::Failing(_, failure) if messages.iter().any(|it| self.world.always_fails(*it)) => {
@@ -81,8 +85,8 @@ impl Server {
                 Trait::Limited(limit, status) => {
                     self.count(limit, now).map_err(|lasts| (Failure::Status(status), lasts))?;
                 }
-                Trait::SomeQuick(share) if self.rng.random_bool(share) => takes = QUICK,
-                Trait::LongTail(factor) if self.rng.random_bool(0.1) => takes *= self.rng.random_range(1.0..factor),
+                Trait::SomeQuick(share) if rng.random_bool(share) => takes = QUICK,
+                Trait::LongTail(factor) if rng.random_bool(0.1) => takes *= rng.random_range(1.0..factor),
                 Trait::Threads(count) => {
                     self.threads.resize(count, 0.0);
                     let thread = self.threads.iter_mut().min_by(|one, other| one.total_cmp(other)).unwrap();

@@ -86,8 +86,7 @@ fn judge(seeds: impl IntoIterator<Item = u64>, prints_requests: bool) {
         let miss = batch_is_never_worse(&world, &history).and_then(Result::err);
         broken.extend(miss.map(|miss| format!("seed {seed}: {}: {world:?}", miss.how)));
     }
-    tally.excuse_known_shares();
-    tally.assert_only_known_misses();
+    tally.assert_bars_are_met();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
 

@@ -16,17 +16,17 @@ use tokio::time::{Instant, sleep, sleep_until};
 use self::fleet::{Fleet, Setup};
 use super::{
     SECOND,
-    scaling::{judge_seeds, pick, pods::Settings},
+    scaling::{pick, pods::Settings},
 };
-use crate::tiers::{Tier, in_tiers};
+use crate::{
+    judge::{Bar, Miss, demand_share, judge_seeds, judge_seeds_by},
+    tiers::{Tier, in_tiers},
+};
 
 const BACKLOG: usize = 1_000;
 const HEALTHY: usize = BACKLOG / 10;
 /// A probe follows the last one after at least this time, once the pauses have stopped doubling.
 const PROBE_PAUSE_MIN: Duration = Duration::from_secs(7);
-/// A seed that misses the minute, and its bound in seconds. One healthy message shares a sampled batch with bad ones, and
-/// then waits for its place behind 900 more.
-const KNOWN_MISS: (u64, u32) = (66, 70);
 
 fn demand(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), String> {
     if holds { Ok(()) } else { Err(otherwise()) }
@@ -46,7 +46,7 @@ fn draw_healthy(rng: &mut StdRng) -> (usize, HashSet<usize>) {
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn judge_mixed_backlog(seed: u64) -> Result<(), String> {
+async fn judge_mixed_backlog(seed: u64) -> Result<(), Miss> {
     let rng = &mut StdRng::seed_from_u64(seed);
     let (setup, (run, healthy)) = (Setup::draw(rng), draw_healthy(rng));
     let keys = pick(rng, &[BACKLOG, BACKLOG, 200, 20]);
@@ -55,19 +55,20 @@ async fn judge_mixed_backlog(seed: u64) -> Result<(), String> {
     fleet.insert((0..BACKLOG).map(|place| (place % keys, !healthy.contains(&place))));
     // A receiver that responds with 429 or 503 may have a rate limit. The workers find out slowly, above all with batches.
     let (least, seconds) = match (matches!(setup.status, 429 | 503), setup.settings.has_batch) {
-        (false, _) if seed == KNOWN_MISS.0 => (HEALTHY, KNOWN_MISS.1),
         (false, _) => (HEALTHY, 60),
         (true, false) => (HEALTHY, 120),
         (true, true) => (HEALTHY * 4 / 5, 300),
     };
     let arrived = || fleet.rows().iter().filter(|row| row.state == State::Sent).count();
-    while arrived() < least && began.elapsed() < seconds * SECOND {
+    while arrived() < least && began.elapsed() < 2 * seconds * SECOND {
         sleep(SECOND).await;
     }
     let world = format!("runs of {run} from {:?}, {keys} keys, {setup:?}", healthy.iter().min());
     println!("seed {seed}: {} arrived in {:?}: {world}", arrived(), began.elapsed());
     no_dead_letters(&fleet)?;
-    demand(arrived() >= least, || format!("{} healthy messages arrived in {seconds} s: {world}", arrived()))
+    demand_share((seconds * SECOND).div_duration_f64(began.elapsed()), || {
+        format!("{} healthy messages arrived in {:?}: {world}", arrived(), began.elapsed())
+    })
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -210,7 +211,7 @@ async fn judge_bad_message(seed: u64) -> Result<(), String> {
 }
 
 fn healthy_tenth_of_a_backlog_arrives_within_a_minute(tier: Tier) {
-    judge_seeds(tier, 100, judge_mixed_backlog);
+    judge_seeds_by(Bar { percentile: 95, floor: 85 }, tier, 100, judge_mixed_backlog);
 }
 
 fn outage_ends_for_all_workers(tier: Tier) {

@@ -17,13 +17,14 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    judge_seeds, pick,
+    pick,
     pods::{BROKEN, Pods, Settings},
 };
 use crate::{
     database::Row,
     faults::Weather,
     flow::SECOND,
+    judge::judge_seeds,
     tiers::{Tier, in_tiers},
 };
 

@@ -7,7 +7,8 @@ use queuebox_engine::config::{OutboxSettings, RelayConfig, Route};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;
 
-use super::{judge_seeds, pick};
+use super::pick;
+use crate::judge::judge_seeds;
 use crate::{
     faults::Weather,
     flow::{SECOND, by_tenant, receivers::Receiver},

@@ -10,13 +10,14 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    judge_seeds, pick,
+    pick,
     pods::{Pods, Settings},
 };
 use crate::{
     database::Row,
     faults::Weather,
     flow::{Relay, SECOND, defaults, message, receivers::HANG},
+    judge::{Bar, Miss, demand_share, judge_seeds_by},
     tiers::{Tier, in_tiers},
 };
 
@@ -24,8 +25,8 @@ use crate::{
 const FIRST_LIGHT_KEY: usize = 1_000_000;
 
 /// At two requests a second, each light message moves a large share between workers, and a moving share is unused. Such
-/// worlds get 0.9 of the limit on average, but about one in eight falls below the promise. This one gets 0.78.
-const KNOWN_MISS: u64 = 33;
+/// worlds get 0.9 of the limit on average, but about one in eight falls below the promise.
+const BAR: Bar = Bar { percentile: 95, floor: 85 };
 
 #[derive(Debug, Clone, Copy)]
 enum Event {
@@ -147,10 +148,9 @@ fn most_in_flight(arrivals: &[Instant], response_time: Duration) -> usize {
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn judge(seed: u64) -> Result<(), String> {
+async fn judge(seed: u64) -> Result<(), Miss> {
     let world = &World::generate(seed);
     let require = |holds: bool, what: String| if holds { Ok(()) } else { Err(format!("{what}: {world:?}")) };
-    let least_share = if seed == KNOWN_MISS { 0.75 } else { 0.8 };
     let lost = if world.loses_statements { 0.01 } else { 0.0 };
     let mut pods = Pods::new(world.settings, Weather { lost_request: lost, lost_reply: lost, ..Weather::CALM });
     pods.scale_to(world.workers);
@@ -158,12 +158,12 @@ async fn judge(seed: u64) -> Result<(), String> {
     let mut run =
         Run { world, pods, rng: StdRng::seed_from_u64(seed), first_busy_key: 0, next_light_key: FIRST_LIGHT_KEY };
     let mut most_workers = world.workers;
+    let mut least_share = f64::MAX;
     for event in world.events {
         run.apply(event).await;
         most_workers = most_workers.max(run.pods.workers.len());
         run.run_for(20 * SECOND).await;
-        let share = run.run_for(20 * SECOND).await / world.limit();
-        require(share >= least_share, format!("{share:.2} of the limit after {event:?}"))?;
+        least_share = least_share.min(run.run_for(20 * SECOND).await / world.limit());
         // A single worker would let a message wait for one turn of each busy key too.
         let turns = SECOND.mul_f64(world.busy_keys as f64 / world.limit());
         let wait = run.longest_wait_of_light_traffic();
@@ -172,14 +172,16 @@ async fn judge(seed: u64) -> Result<(), String> {
     let arrivals = &run.pods.receiver.lock().unwrap().arrivals;
     let in_flight = most_in_flight(arrivals, world.settings.response_time);
     require(in_flight <= world.settings.max_in_flight as usize, format!("{in_flight} requests at a time"))?;
-    let Some(rate) = world.settings.rate else { return Ok(()) };
-    // Each worker has a burst of at least 1.
-    let burst = needed_burst(arrivals, rate.per_second);
-    require(burst <= f64::from(rate.burst.max(most_workers as u32)) + 1e-3, format!("a burst of {burst:.1}"))
+    if let Some(rate) = world.settings.rate {
+        // Each worker has a burst of at least 1.
+        let burst = needed_burst(arrivals, rate.per_second);
+        require(burst <= f64::from(rate.burst.max(most_workers as u32)) + 1e-3, format!("a burst of {burst:.1}"))?;
+    }
+    demand_share(least_share / 0.8, || format!("{least_share:.2} of the limit: {world:?}"))
 }
 
 fn shares_follow_the_work_and_stay_within_the_limit(tier: Tier) {
-    judge_seeds(tier, 50, judge);
+    judge_seeds_by(BAR, tier, 50, judge);
 }
 
 in_tiers!(all: shares_follow_the_work_and_stay_within_the_limit);

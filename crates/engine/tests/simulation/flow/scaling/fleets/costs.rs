@@ -13,10 +13,8 @@ use super::{
 };
 use crate::{
     database::Row,
-    flow::{
-        SECOND,
-        scaling::{judge_seeds, pods::TENANTS},
-    },
+    flow::{SECOND, scaling::pods::TENANTS},
+    judge::judge_seeds,
     limits::row,
     tiers::{Tier, in_tiers},
 };

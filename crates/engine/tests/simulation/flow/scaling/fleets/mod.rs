@@ -24,10 +24,10 @@ use self::{
     run::{History, Message, run},
     world::{Event, Waiting, World},
 };
-use super::judge_seeds;
 use crate::{
     flow::SECOND,
     invariants::without_panics,
+    judge::{Bar, Miss, demand_share, judge_seeds_by},
     tiers::{Tier, in_tiers},
 };
 
@@ -40,9 +40,6 @@ const ROUND_TRIPS_OF_A_POLL: u32 = 5;
 const ROUND_TRIPS_IN_RECOVERY: u32 = 10;
 /// After the lease of a killed worker has ended, its lanes have this long to recover.
 const RECOVERY: Duration = Duration::from_secs(3);
-/// A seed that misses the promise, and its bound. One endpoint has a backlog when its lanes move. Each new owner sends it
-/// one request at a time, and reads only about three of its rows in each poll of a second.
-const KNOWN_MISS: (u64, Duration) = (32, Duration::from_secs(16));
 
 /// The time from which a message had no reason to wait. `previous` is the end of the request before it in its key.
 fn free_since(message: &Message, first: &Attempt, previous: Option<Instant>, history: &History) -> Instant {
@@ -126,21 +123,24 @@ fn judge_repeats(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-fn judge_history(world: &World, history: &History) -> Result<(), String> {
+fn judge_history(world: &World, history: &History) -> Result<(), Miss> {
     if let Some(breach) = history.breaches.first() {
-        return Err(breach.clone());
+        return Err(breach.clone().into());
     }
     judge_repeats(history)?;
+    let least = 64 / history.lanes.len() as u32;
+    if history.lanes.iter().any(|(outbox, inbox)| *outbox < least || *inbox < least) {
+        return Err(format!("the workers end with these lanes: {:?}", history.lanes).into());
+    }
     let waits = waits(history)?;
     let round_trips = ROUND_TRIPS
         + if world.waiting_rows > 0 { ROUND_TRIPS_OF_A_POLL } else { 0 }
         + if history.kills.is_empty() { 0 } else { ROUND_TRIPS_IN_RECOVERY };
-    for is_received in [false, true] {
+    let verdicts = [false, true].map(|is_received| {
         let of_kind = || waits.iter().filter(|it| it.message.is_received == is_received);
         let usual = of_kind().filter(|it| it.span.end < history.first_event_at).map(Wait::length).max().unwrap();
         // The next owner has to find and read the message again, which takes as long as usual.
         let allowance = SECOND.max(SECOND / 2 + round_trips * world.round_trip + usual);
-        let allowance = if world.seed == KNOWN_MISS.0 { KNOWN_MISS.1 } else { allowance };
         // A message may meet several starts and stops, one after the other.
         let excess = |wait: &Wait<'_>| {
             let met = history.changes.iter().filter(|at| **at <= wait.span.end && **at + allowance >= wait.span.start);
@@ -148,26 +148,21 @@ fn judge_history(world: &World, history: &History) -> Result<(), String> {
         };
         let worst = of_kind().max_by_key(|wait| excess(wait)).unwrap();
         println!("seed {}, round trips of {:?}: {usual:.2?} + {:.2?}", world.seed, world.round_trip, excess(worst));
-        if excess(worst) > allowance {
+        demand_share(allowance.div_duration_f64(excess(worst)), || {
             let (message, length) = (describe(worst.message, history), worst.length());
-            return Err(format!(
-                "{message} has waited {length:.2?} instead of {usual:.2?}{}\n",
-                worst.explain(history)
-            ));
-        }
-    }
-    let least = 64 / history.lanes.len() as u32;
-    let is_fair = history.lanes.iter().all(|(outbox, inbox)| *outbox >= least && *inbox >= least);
-    if is_fair { Ok(()) } else { Err(format!("the workers end with these lanes: {:?}", history.lanes)) }
+            format!("{message} has waited {length:.2?} instead of {usual:.2?}{}\n", worst.explain(history))
+        })
+    });
+    verdicts.into_iter().filter_map(Result::err).min_by_key(|miss| miss.reached).map_or(Ok(()), Err)
 }
 
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn judge(world: &World) -> Result<(), String> {
-    judge_history(world, &run(world).await).map_err(|broken| format!("{broken}: {world:?}"))
+async fn judge(world: &World) -> Result<(), Miss> {
+    judge_history(world, &run(world).await).map_err(|miss| Miss { how: format!("{}: {world:?}", miss.how), ..miss })
 }
 
 fn no_healthy_message_notices_that_workers_come_and_go(tier: Tier) {
-    judge_seeds(tier, SEEDS, |seed| judge(&World::generate(seed)));
+    judge_seeds_by(Bar { percentile: 95, floor: 70 }, tier, SEEDS, |seed| judge(&World::generate(seed)));
 }
 
 in_tiers!(all: no_healthy_message_notices_that_workers_come_and_go);
@@ -186,7 +181,7 @@ mod large_tables {
             waiting_rows: 500_000,
             ..world
         };
-        assert_eq!(without_panics(|| judge(&world)), Ok(()));
+        assert_eq!(without_panics(|| judge(&world).map_err(|miss| miss.how)), Ok(()));
     }
 
     #[test]

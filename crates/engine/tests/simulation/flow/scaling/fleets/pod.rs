@@ -18,7 +18,7 @@ use queuebox_engine::{
     inbox::{forward, intake::SourceConfig},
     metrics::Metrics,
     retention::TableRetention,
-    worker::{Worker, WorkerConfig, protocols::HealthOptions, spawn_until},
+    worker::{Seed, Worker, WorkerConfig, protocols::HealthOptions, spawn_until},
 };
 use tokio::{task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -102,6 +102,7 @@ impl Pod {
         if world.is_busy {
             health.time_at_cpu_limit = Some(Arc::new(move || started.elapsed()));
         }
+        let seed = Seed { number: seed, now_us: line.database.now() };
         let worker = Worker::start_with(config, health, Arc::new(line), Arc::new(Metrics::new("sim").unwrap()), seed);
 
         let stop_sources = CancellationToken::new();
