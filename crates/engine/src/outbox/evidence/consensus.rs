@@ -115,10 +115,13 @@ impl Tracker {
     }
 
     /// Takes the number of messages that the other workers have delivered. It lags, so it ends only a streak of failures
-    /// whose messages are known to have failed before a success.
+    /// whose messages are known to have failed before a success. Until that is known, the number waits.
     pub fn note_deliveries(&mut self, delivered: u64, is_failing: bool) {
+        if is_failing && !self.own.messages.is_empty() {
+            return;
+        }
         let has_grown = std::mem::replace(&mut self.seen_deliveries, delivered) < delivered;
-        if has_grown && is_failing && self.own.messages.is_empty() {
+        if has_grown && is_failing {
             self.consensus.successes = self.consensus.successes.wrapping_add(1);
         }
     }
