@@ -146,12 +146,15 @@ fn batch_is_never_worse(world: &World, history: &History) -> Verdict {
     demand(is_not_worse(without), || format!("{} arrived, and {without} without batch", history.arrived()))
 }
 
+/// A sum of seconds can be this much above the same moment.
+const ROUNDING: f64 = 1e-9;
+
 fn retry_after_holds(world: &World, history: &History) -> Verdict {
     let mut held_until = vec![0.0; world.messages().len()];
     for request in &history.requests {
         for &message in &request.messages {
             demand(request.began >= held_until[message], || format!("{message} came at {:.2}", request.began))?;
-            held_until[message] = if request.status == 429 { request.ended + RETRY_AFTER } else { 0.0 };
+            held_until[message] = if request.status == 429 { request.ended + RETRY_AFTER - ROUNDING } else { 0.0 };
         }
     }
     Ok(())
