@@ -65,7 +65,8 @@ impl Promise {
             Self::LittleWaste => Bar { percentile: 85, floor: 88 },
             Self::LittleWasteShared => Bar { percentile: 85, floor: 60 },
             Self::NeverWorseWithLimitAndBacklog => Bar { percentile: 80, floor: 60 },
-            Self::NeverWorseWhenVerySlow | Self::NeverWorseWithSeveralTraits => Bar { percentile: 97, floor: 50 },
+            Self::NeverWorseWhenVerySlow => Bar { percentile: 97, floor: 50 },
+            Self::NeverWorseWithSeveralTraits => Bar { percentile: 90, floor: 60 },
             _ => Bar::ALWAYS,
         }
     }
