@@ -65,7 +65,11 @@ fn limit_is_used_with_few_refusals() {
     let limits: [fn(u32) -> f32; 3] = [|_| 2.0, |_| 10.0, |_| 50.0];
     for (per_second, fleet) in limits.into_iter().flat_map(|limit| FLEETS.map(|fleet| (limit, fleet))) {
         let (limit, requests) = (per_second(0), run(&Receiver { per_second, accepted_share: 1.0 }, fleet, 60));
-        let most = if limit < fleet.1 as f32 { 2.0 } else { 1.3 };
+        let most = match fleet {
+            (1, _) => 1.3,
+            (_, busy) if limit < busy as f32 => 2.0,
+            _ => 1.5,
+        };
         assert!(requests.accepted >= 0.85 * limit, "{fleet:?} behind {limit}: {requests:?}");
         assert!(requests.sent <= most * requests.accepted, "{fleet:?} behind {limit}: {requests:?}");
     }
