@@ -43,7 +43,7 @@ async function failOver(kind: keyof typeof drivers, name: string, hanging: numbe
     await insert(database, [{}], hanging);
     await settled(database, "processed");
     assert.ok(wentOnAt - failedOverAt < 3 * shortLeaseMs, `it went on after ${wentOnAt - failedOverAt} ms`);
-    await eventually("the worker has closed the silent connections", () => proxy.silent <= left);
+    await eventually("the worker has closed the silent connections", () => proxy.silentAfterLogin <= left);
   } finally {
     stop.abort();
     await ended;
