@@ -31,8 +31,6 @@ pub struct Limiter {
     suspects: usize,
     window: Window,
     refusals: Refusals,
-    /// A new message was refused since the throttle began to count.
-    holds_new_messages: bool,
     /// So many further refusals of old messages count for the throttle.
     old_refusals_left: usize,
 }
@@ -44,8 +42,15 @@ enum Refusals {
     None,
     /// Requests with a higher number have started after a refusal.
     After(u64),
-    /// With the kind of the last refusal.
-    Counted(Box<Throttle>, Slowdown),
+    Counted(Box<Counting>),
+}
+
+struct Counting {
+    throttle: Throttle,
+    /// The kind of the last refusal.
+    reason: Slowdown,
+    /// A new message was refused since the throttle began to count.
+    holds_new_messages: bool,
 }
 
 /// What a limiter has noted when a request started.
@@ -87,30 +92,30 @@ impl Limiter {
         self.window.size()
     }
 
-    fn throttle(&self) -> Option<&Throttle> {
-        if let Refusals::Counted(throttle, _) = &self.refusals { Some(throttle) } else { None }
+    fn counting(&self) -> Option<&Counting> {
+        if let Refusals::Counted(counting) = &self.refusals { Some(counting) } else { None }
     }
 
     /// Requests a second, while they are throttled.
     pub fn rate(&self) -> Option<f64> {
-        self.throttle()?.rate()
+        self.counting()?.throttle.rate()
     }
 
     pub fn slowdown(&self) -> Option<Slowdown> {
         match &self.refusals {
-            Refusals::Counted(throttle, reason) if throttle.rate().is_some() => Some(*reason),
+            Refusals::Counted(it) if it.throttle.rate().is_some() => Some(it.reason),
             _ => (self.window() < usize::MAX).then_some(Slowdown::TimedOut),
         }
     }
 
     /// When the throttle lets the next request start, if not now.
     pub fn paced_until(&self, now: Instant) -> Option<Instant> {
-        self.throttle()?.next_start().filter(|at| now < *at)
+        self.counting()?.throttle.next_start().filter(|at| now < *at)
     }
 
     /// The same, if that holds for new messages too.
     pub fn holds_all_until(&self, now: Instant) -> Option<Instant> {
-        self.paced_until(now).filter(|_| self.holds_new_messages)
+        self.paced_until(now).filter(|_| self.counting().is_some_and(|it| it.holds_new_messages))
     }
 
     /// Suspect requests may hang for a reason of their own, so other requests do not wait for them.
@@ -127,7 +132,7 @@ impl Limiter {
 
     pub fn started(&mut self, is_new: bool, rng: &mut impl Rng, now: Instant) -> Entry {
         let counted = match &mut self.refusals {
-            Refusals::Counted(throttle, _) => Some(throttle.started(rng, now)),
+            Refusals::Counted(it) => Some(it.throttle.started(rng, now)),
             _ => None,
         };
         Entry { window: self.window.started(), counted, is_new }
@@ -147,7 +152,7 @@ impl Limiter {
     }
 
     pub fn counts_to_share(&self) -> Option<Counts> {
-        self.throttle()?.counts_to_share()
+        self.counting()?.throttle.counts_to_share()
     }
 
     /// Whether the success of this request shows that the receiver does not refuse all of them.
@@ -156,21 +161,22 @@ impl Limiter {
     }
 
     pub fn begin_counting(&mut self, fleet: Fleet, rng: &mut impl Rng, now: Instant) {
-        self.refusals = Refusals::Counted(Box::new(Throttle::new(fleet, rng, now)), Slowdown::RateLimited);
-        self.holds_new_messages = false;
+        let throttle = Throttle::new(fleet, rng, now);
+        let counting = Counting { throttle, reason: Slowdown::RateLimited, holds_new_messages: false };
+        self.refusals = Refusals::Counted(Box::new(counting));
     }
 
     pub fn suspect_limit(&mut self, now: Instant) {
-        if let Refusals::Counted(throttle, _) = &mut self.refusals {
-            throttle.suspect_limit(now);
+        if let Refusals::Counted(it) = &mut self.refusals {
+            it.throttle.suspect_limit(now);
         }
     }
 
     /// Takes the counts of the other workers. If they have some, this one needs no success of its own to count too.
     pub fn set_fleet(&mut self, fleet: Fleet, rng: &mut impl Rng, now: Instant) {
         match &mut self.refusals {
-            Refusals::Counted(throttle, _) if throttle.is_outdated(now) => self.refusals = Refusals::None,
-            Refusals::Counted(throttle, _) => throttle.set_fleet(fleet, now),
+            Refusals::Counted(it) if it.throttle.is_outdated(now) => self.refusals = Refusals::None,
+            Refusals::Counted(it) => it.throttle.set_fleet(fleet, now),
             Refusals::After(_) if fleet.others != Counts::default() => self.begin_counting(fleet, rng, now),
             Refusals::After(_) | Refusals::None => {}
         }
@@ -192,14 +198,14 @@ impl Limiter {
         };
         match (&mut self.refusals, entry.counted) {
             (Refusals::None, _) => self.refusals = Refusals::After(self.window.last_number()),
-            (Refusals::Counted(throttle, _), Some(counted)) if !entry.is_new && self.old_refusals_left == 0 => {
-                throttle.forget(counted)
+            (Refusals::Counted(it), Some(counted)) if !entry.is_new && self.old_refusals_left == 0 => {
+                it.throttle.forget(counted)
             }
-            (Refusals::Counted(throttle, reason), Some(counted)) => {
-                *reason = kind;
-                self.holds_new_messages |= entry.is_new;
+            (Refusals::Counted(it), Some(counted)) => {
+                it.reason = kind;
+                it.holds_new_messages |= entry.is_new;
                 self.old_refusals_left -= usize::from(!entry.is_new);
-                throttle.refused(counted, request.pause, request.ended_at);
+                it.throttle.refused(counted, request.pause, request.ended_at);
             }
             _ => {}
         }

@@ -49,6 +49,8 @@ const BY_LANES: f32 = 0.15;
 /// Each worker may send this many requests a second more. Workers that share a very small limit need that, because
 /// their requests collide by chance.
 const EXTRA_RATE: f32 = 0.04;
+/// All workers together send at least this many requests a second, or they would never measure anything again.
+const LEAST_RATE: f32 = 0.25;
 /// Timers fire late by up to this time. The requests that are missed meanwhile may start together.
 const TIMER_DELAY: Duration = Duration::from_millis(20);
 
@@ -182,8 +184,7 @@ impl Throttle {
 
     fn look_for_limit(&mut self) {
         let all = self.all();
-        let has_tried_less = self.limit_seen_at.is_some() && all.low.sent >= 1.0;
-        if all.show_limit() || (all.suggest_limit() && !has_tried_less) {
+        if all.show_limit() || (all.suggest_limit() && self.limit_seen_at.is_none()) {
             self.limit_seen_at = Some(self.updated_at);
         }
     }
@@ -243,6 +244,6 @@ impl Throttle {
         } else {
             1.0
         };
-        gain * all.per_second.accepted * share + EXTRA_RATE
+        (gain * all.per_second.accepted).max(LEAST_RATE) * share + EXTRA_RATE
     }
 }

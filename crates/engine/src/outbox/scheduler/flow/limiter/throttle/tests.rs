@@ -116,6 +116,19 @@ fn slow_refusals_do_not_erase_a_success() {
 }
 
 #[test]
+fn throttle_that_began_without_a_success_finds_the_limit() {
+    let (rng, began) = (&mut StdRng::seed_from_u64(0), Instant::now());
+    let fleet = Fleet { others: Counts::default(), cycle: Cycle::new(began, Duration::ZERO), share_of_lanes: 1.0 };
+    let mut throttle = Throttle::new(fleet, rng, began);
+    // Requests in flight count as accepted, which begins the throttle.
+    for request in Vec::from_iter((0..64).map(|_| throttle.started(rng, began))) {
+        throttle.refused(request, Duration::ZERO, began);
+    }
+    let first = throttle.next_start().unwrap() - began;
+    assert!(first < Duration::from_secs(4), "{first:?}");
+}
+
+#[test]
 fn workers_with_different_clocks_have_the_same_phases() {
     let (now, second) = (Instant::now(), Duration::from_secs(1));
     let (early, late) = (Cycle::new(now, 100 * second), Cycle::new(now + 7 * second, 107 * second));
