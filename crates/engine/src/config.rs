@@ -32,6 +32,8 @@ pub struct RelayConfig {
     pub routes: Vec<Route>,
     /// By name; every name in `routes` is here.
     pub destinations: BTreeMap<String, DestinationConfig>,
+    /// Empty at first. The worker fills it.
+    pub replacements: crate::outbox::Replacements,
     /// Time from the stop signal to the end of everything.
     pub drain_timeout: Duration,
 }

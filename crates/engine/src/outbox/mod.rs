@@ -17,6 +17,7 @@ pub mod preview;
 mod publish;
 mod questions;
 mod recheck;
+pub(crate) mod replacements;
 pub(crate) mod routing;
 mod runs;
 mod scheduler;
@@ -24,5 +25,6 @@ mod trail;
 pub(crate) mod trial;
 
 pub use endpoints::LookupState;
+pub use replacements::Replacements;
 pub(crate) use scheduler::{CountsByScope, CountsElsewhere, Cycle, Reason, Share, SurveyedRow};
 pub use scheduler::{DestinationState, FlowState, GroupState, LimitUsage, SharedLimit, Slowdown};

@@ -34,12 +34,16 @@ pub struct Terms {
     pub routes: RouteChange,
     /// The destinations that they lack. They could only make dead letters of copies for these.
     pub new_destinations: BTreeSet<String>,
+    /// Topics, each with a destination whose copies they deliver to the one that it [replaces](super::replacements).
+    pub takeovers: BTreeSet<(String, String)>,
 }
 
 impl Terms {
     /// Whether the router may write this stage into a row.
     pub(super) fn allow(&self, config: &RelayConfig, row: &FoundRow, stage: &Stage) -> bool {
-        let is_known = |Recipient { name, .. }: &Recipient<'_>| !self.new_destinations.contains(*name);
+        let is_known = |Recipient { name, .. }: &Recipient<'_>| {
+            !self.new_destinations.contains(*name) || self.takeovers.contains(&(row.topic.clone(), (*name).to_owned()))
+        };
         let can_go_back = match stage {
             Stage::Drop(_) => true,
             Stage::Route(Destinations::One(_)) if row.parent_id.is_none() => true,

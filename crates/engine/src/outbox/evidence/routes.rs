@@ -57,7 +57,10 @@ impl RouteChange {
     pub fn digests<'a>(&self, topics: impl Iterator<Item = &'a String>) -> BTreeSet<Digest> {
         let dropping = self.config.routes.iter().filter(|route| drops(route) && route.when.is_none());
         let patterns = dropping.flat_map(|route| &route.topics).take(DROPS_MAX).map(|it| digest(it.as_str()));
-        let topics = topics.map(|topic| self.digest_of(topic, |_| true));
+        let topics = topics.flat_map(|topic| {
+            let deliveries = self.config.plain_destinations(topic).map(|name| digest_of_delivery(topic, name));
+            deliveries.chain([self.digest_of(topic, |_| true)])
+        });
         self.routes.iter().copied().chain([self.digest()]).chain(patterns).chain(topics).collect()
     }
 
@@ -135,6 +138,11 @@ impl RouteChange {
         let patterns = self.of(topic).filter(|(_, route)| !drops(route)).flat_map(|(_, route)| &route.topics);
         patterns.filter(|it| it.matches(topic)).map(Pattern::to_string).collect()
     }
+}
+
+/// Stands in a record for a topic that its worker sends to this destination.
+pub fn digest_of_delivery(topic: &str, destination: &str) -> Digest {
+    digest(("to", topic, destination))
 }
 
 fn drops(route: &Route) -> bool {

@@ -89,6 +89,9 @@ pub struct RolloutSection {
     pub withheld: BTreeSet<Digest>,
     /// Such messages of another worker that this one has not delivered either.
     pub also_ended: BTreeSet<Digest>,
+    /// For each of its destinations that the running workers lack, the one from which it takes over a topic.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub predecessors: BTreeMap<String, String>,
 }
 
 /// Whether a worker wants lanes.
@@ -169,6 +172,17 @@ impl WorkerRecord {
     /// Whether it has this connector, with evidence that passes `test`.
     pub fn shows(&self, connector: &Connector, test: impl FnOnce(&Evidence) -> bool) -> bool {
         self.findings.connectors.get(connector).is_some_and(test)
+    }
+
+    pub fn predecessor(&self, connector: &Connector) -> Option<Connector> {
+        let Connector::Destination(name) = connector else { return None };
+        self.rollout.predecessors.get(name).cloned().map(Connector::Destination)
+    }
+
+    /// Its evidence for a connector, and for the destinations that take over from it.
+    pub fn counterparts<'a>(&'a self, connector: &'a Connector) -> impl Iterator<Item = &'a Evidence> {
+        let is_counterpart = move |it: &Connector| it == connector || self.predecessor(it).as_ref() == Some(connector);
+        self.findings.connectors.iter().filter(move |(it, _)| is_counterpart(it)).map(|(_, evidence)| evidence)
     }
 
     /// What it knows about a connector, even if a user has paused that.

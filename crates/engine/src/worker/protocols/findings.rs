@@ -63,13 +63,14 @@ impl Gatherer {
             let (is_paused, silent_since) = seen.unwrap_or((config.settings.paused, None));
             let destination = Connector::Destination(name.clone());
             let attempts = &mut attempts.destinations[index];
-            let elsewhere = || peers.all().filter_map(|it| it.findings.connectors.get(&destination));
+            let elsewhere = || peers.all().flat_map(|it| it.counterparts(&destination));
             let delivered_groups = elsewhere().flat_map(|it| it.delivered_groups.iter().copied()).collect();
             for groups in [&mut attempts.watched_groups, &mut attempts.failing_groups] {
                 attempts::watch(groups, elsewhere().flat_map(|it| &it.refusal).flat_map(|it| &it.groups));
             }
+            let candidates = peers.all().filter(|it| it.rollout.is_candidate);
             attempts.is_rejected_elsewhere =
-                peers.all().any(|it| it.rollout.is_candidate && it.shows(&destination, |it| it.is_rejected));
+                candidates.flat_map(|it| it.counterparts(&destination)).any(|it| it.is_rejected);
             if is_paused {
                 if !config.settings.paused {
                     found.paused.insert(destination, attempts.evidence(lanes, &delivered_groups, now));
@@ -115,7 +116,7 @@ impl Gatherer {
 /// Whether another worker needs to know if this one can connect.
 fn is_asked_about(peers: &Peers, connector: &Connector) -> bool {
     peers.all().any(|other| match connector {
-        _ if other.rollout.is_candidate => !other.shows(connector, Evidence::connects),
+        _ if other.rollout.is_candidate => other.counterparts(connector).map(Evidence::connects).min() != Some(true),
         Connector::Destination(_) => other.shows(connector, Evidence::cannot_connect),
         Connector::Source(_) => false,
     })

@@ -5,6 +5,7 @@ mod changes;
 mod lanes;
 mod registrations;
 mod rollouts;
+mod takeovers;
 
 use std::{
     collections::BTreeMap,

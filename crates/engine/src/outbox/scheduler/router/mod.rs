@@ -174,8 +174,9 @@ fn sent_before(row: &FoundRow, after_crash: LaneSet) -> SentBefore {
 fn no_route(topic: &str, child_of: Option<&str>) -> String {
     DeadCode::NoRoute.because(&match child_of {
         Some(name) => format!(
-            "destination {name:?} is no longer in a route for topic {topic:?}: add it again, replay the message with \
-             --to, or discard it"
+            "destination {name:?} is no longer in a route for topic {topic:?}: add it again, discard the message, or replay \
+             it with `--destination {} --to NAME`",
+            Recipient::parse(name).name
         ),
         None if topic.is_empty() => "the topic is empty: set one when you insert the message".to_owned(),
         None => format!("no route matches topic {topic:?}: add a route and replay the message"),

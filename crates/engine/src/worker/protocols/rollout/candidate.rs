@@ -91,8 +91,10 @@ impl Situation<'_> {
         self.others.iter().copied().filter(|it| it.has_template_of(self.own))
     }
 
+    /// For a new destination that takes over a topic, this is the evidence of the one that has delivered the topic so far.
     pub fn running_shows(&self, connector: &Connector, test: impl Fn(&Evidence) -> bool) -> bool {
-        self.running().any(|it| it.shows(connector, &test))
+        let predecessor = self.own.predecessor(connector);
+        self.running().any(|it| it.shows(predecessor.as_ref().unwrap_or(connector), &test))
     }
 
     pub fn delivered_by_others(&self) -> impl Iterator<Item = &String> {
@@ -101,7 +103,9 @@ impl Situation<'_> {
 
     /// Workers learn of a pause at different times, so one of them is enough.
     pub fn is_paused(&self, destination: &Connector) -> bool {
-        self.running().chain([self.own]).any(|it| it.findings.paused.contains_key(destination))
+        let predecessor = self.own.predecessor(destination);
+        let mut paused = self.running().chain([self.own]).flat_map(|it| it.findings.paused.keys());
+        paused.any(|it| it == destination || Some(it) == predecessor.as_ref())
     }
 
     /// Whether a check is outstanding that could reveal an objection.

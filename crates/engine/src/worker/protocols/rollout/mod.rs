@@ -3,6 +3,7 @@
 mod candidate;
 mod objections;
 mod remote;
+mod takeovers;
 mod unproven;
 mod verdicts;
 
@@ -14,6 +15,7 @@ use tokio::time::Instant;
 pub use self::verdicts::Verdicts;
 use self::{
     candidate::{Candidate, Situation},
+    takeovers::Takeover,
     unproven::Unproven,
     verdicts::Verdict,
 };
@@ -41,6 +43,9 @@ pub(super) struct Rollout {
     verdicts: Option<Verdicts>,
     /// The verdict on its template that the database had at the last read of the lanes.
     stored: Option<Verdict>,
+    /// What it has found next to workers of other templates.
+    takeovers: BTreeSet<Takeover>,
+    has_read_replacements: bool,
     /// What limits this worker until it has passed.
     pub terms: Terms,
     pub state: RolloutState,
@@ -61,7 +66,13 @@ impl Rollout {
             remote_workers: options.remote_workers.iter().filter_map(|text| remote::parse(text, &config)).collect(),
             verdicts: options.template.as_ref().map(|template| Verdicts::new(&config, template)),
             stored: None,
-            terms: Terms { routes: RouteChange::new(config.clone()), new_destinations: BTreeSet::new() },
+            takeovers: BTreeSet::new(),
+            has_read_replacements: false,
+            terms: Terms {
+                routes: RouteChange::new(config.clone()),
+                new_destinations: BTreeSet::new(),
+                takeovers: BTreeSet::new(),
+            },
             state: if options.is_candidate { RolloutState::Checking } else { RolloutState::Admitted },
             config,
         }
@@ -107,6 +118,21 @@ impl Rollout {
         Ok(())
     }
 
+    /// Learns which destinations have replaced each other: at the start, and next to workers of another template.
+    pub async fn exchange_replacements(
+        &mut self,
+        store: &dyn Store,
+        own: &WorkerRecord,
+        peers: &Peers,
+    ) -> Result<(), Fault> {
+        let is_settled = self.has_read_replacements && peers.all().all(|it| it.has_template_of(own));
+        if own.rollout.template.is_some() && !is_settled {
+            takeovers::exchange(store, &self.config, &self.takeovers).await?;
+            self.has_read_replacements = true;
+        }
+        Ok(())
+    }
+
     /// Writes into the `new` record what this worker delivers and ends, and what it has yet to prove.
     pub fn report(
         &mut self,
@@ -130,6 +156,8 @@ impl Rollout {
             new.rollout.routes = self.terms.routes.digests(delivered.union(&endings.topics.current(now)));
             new.rollout.topics = &delivered - &unrouted;
             new.rollout.partly_routed_topics = &delivered & &unrouted;
+            let earlier = peers.running().filter(|it| !it.has_template_of(new));
+            self.takeovers.extend(earlier.flat_map(|it| takeovers::find(&self.config, it)));
         }
         self.unproven.mark(new, old, peers);
     }
@@ -139,6 +167,9 @@ impl Rollout {
         let mut results = attempts.endings.trial.take().unwrap_or_default();
         let twins = peers.all().filter(|it| it.has_template_of(own));
         results.used_routes.extend(twins.flat_map(|it| &it.rollout.used_routes));
+        self.update_terms(peers);
+        let of_new = self.takeovers.iter().filter(|it| self.terms.new_destinations.contains(&it.own));
+        own.rollout.predecessors = of_new.map(|it| (it.own.clone(), it.theirs.clone())).collect();
         let decision = self.decide(own, peers, &results, at);
         if !self.has_passed() {
             results.withheld.clear();
@@ -149,7 +180,7 @@ impl Rollout {
         decision
     }
 
-    fn decide(&mut self, own: &WorkerRecord, peers: &Peers, results: &TrialResults, at: &Moment) -> Decision {
+    fn update_terms(&mut self, peers: &Peers) {
         let running = || peers.running().chain(&self.remote_workers);
         if running().next().is_some() {
             let is_new = |name: &&String| {
@@ -159,8 +190,14 @@ impl Rollout {
             self.terms = Terms {
                 routes: self.terms.routes.also_since(running().flat_map(|it| &it.rollout.routes)),
                 new_destinations: self.config.destinations.keys().filter(is_new).cloned().collect(),
+                takeovers: self.takeovers.iter().map(|it| (it.topic.clone(), it.own.clone())).collect(),
             };
         }
+    }
+
+    fn decide(&mut self, own: &WorkerRecord, peers: &Peers, results: &TrialResults, at: &Moment) -> Decision {
+        let can_go_back =
+            |name: &String| !self.terms.new_destinations.contains(name) || own.rollout.predecessors.contains_key(name);
         let fan_outs = self.config.routes.iter().map(|route| &route.destinations).filter(|names| names.len() > 1);
         let (decision, state) = self.candidate.decide(&Situation {
             own,
@@ -169,7 +206,7 @@ impl Rollout {
             results,
             stored: self.stored.as_ref(),
             is_interrupted: peers.has_lost_one || !self.remote_workers.is_empty(),
-            may_deliver: fan_outs.flatten().all(|name| !self.terms.new_destinations.contains(name)),
+            may_deliver: fan_outs.flatten().all(can_go_back),
             has_lanes: at.has_lanes,
             have_secrets_changed: at.have_secrets_changed,
             now: at.clock,
