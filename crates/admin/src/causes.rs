@@ -1,6 +1,7 @@
 //! Finds what keeps messages from moving. `/status`, `/health/ready`, the command line and the log all use this, so
 //! they agree.
 
+pub(crate) mod destinations;
 pub(crate) mod handlers;
 mod held;
 pub(crate) mod late;
@@ -15,23 +16,17 @@ use std::time::Duration;
 use queuebox_api::{
     Kind,
     checked::{self, UsedReference},
-    status::{self, CauseKind, NamedMessage, SourceState},
+    status::{CauseKind, NamedMessage, SourceState},
 };
 use queuebox_core::{Fault, Uuid, message::Consumption, ports::Scope, redact::redact};
 use queuebox_engine::{
-    late::{LATE, Obstacle},
-    lease::{COUNT_EVERY, LeaseState},
-    outbox::DestinationState,
+    late::LATE,
+    lease::LeaseState,
     worker::{COUNT_BOUND, WorkerState},
 };
 use tokio::time::Instant;
 
 use crate::{ManagementParts, Readiness, SourceStatus, audience::Audience, database_check::DatabaseCheck};
-
-/// Time after which a destination without a success or a response is named, even before its time-out.
-const SILENT: Duration = Duration::from_secs(3);
-/// An older failure says nothing about a destination without waiting messages.
-const RECENT: Duration = Duration::from_secs(10);
 
 /// Something that keeps messages from moving.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -158,10 +153,11 @@ pub(crate) fn find(
     }
     for destination in &parts.relay.destinations {
         let seen = state.dispatcher.destinations.iter().find(|seen| seen.name == destination.name);
-        let cause = seen.and_then(|seen| self::destination(destination, seen, state, audience));
-        found.extend(cause.map(|cause| cause.about(&destination.name)));
+        found.extend(
+            seen.filter(|_| !destination.settings.paused).and_then(|it| destinations::cause(it, state, audience)),
+        );
         found.extend(seen.filter(|_| destination.endpoints().is_none()).into_iter().flat_map(crate::flow::causes));
-        found.extend(paused(destination, seen, audience));
+        found.extend(destinations::paused(destination, seen, audience));
     }
     if let (Some(refused), None) = (&state.dispatcher.refused, &state.dispatcher.failing) {
         found.push(Cause::new(
@@ -361,137 +357,6 @@ pub(crate) fn source_state<'c>(source: &checked::Source, causes: &'c [Cause]) ->
         Some(cause) => (SourceState::Down, Some(&cause.why)),
         None => (SourceState::Up, None),
     }
-}
-
-fn paused(destination: &checked::Destination, seen: Option<&DestinationState>, audience: Audience) -> Option<Cause> {
-    let name = &destination.name;
-    let paused =
-        |why: &str| Cause::new(CauseKind::DestinationPaused, format!("Destination {name} paused"), why).about(name);
-    if destination.settings.paused {
-        return Some(paused("its manifest says so"));
-    }
-    let pause = seen?.pause.as_ref()?;
-    let age_us = jiff::Timestamp::now().as_microsecond() - pause.changed_at_us;
-    let since = Instant::now().checked_sub(Duration::from_micros(u64::try_from(age_us).unwrap_or_default()));
-    let user = if audience.has_login() { &pause.changed_by } else { "a user" };
-    let why = format!("by {user}; `queuebox resume {}` ends it", destination.name);
-    Some(paused(&why).since(since))
-}
-
-/// What is wrong with a destination, as `/status` names its state.
-pub(crate) fn destination_state(
-    destination: &checked::Destination,
-    seen: Option<&DestinationState>,
-    state: &WorkerState,
-) -> status::DestinationState {
-    match seen {
-        _ if destination.settings.paused || seen.is_some_and(|seen| seen.is_paused) => status::DestinationState::Paused,
-        Some(seen) if seen.throttled_until.is_some() => status::DestinationState::Throttled,
-        Some(seen) if seen.held_because.is_some() && seen.breaker == 0 => status::DestinationState::Down,
-        Some(seen) if seen.held_because.is_some() => status::DestinationState::BreakerOpen,
-        Some(seen) if seen.flow.unavailable.is_some() => status::DestinationState::Down,
-        Some(seen) if outage_elsewhere(seen, state).is_some() => status::DestinationState::BreakerOpen,
-        // Every attempt since the last success failed.
-        Some(seen) if seen.failing.is_some() => status::DestinationState::Failing,
-        _ => status::DestinationState::Up,
-    }
-}
-
-/// The error of an outage whose messages are in the lanes of other workers. One worker with all of them would show it.
-pub(crate) fn outage_elsewhere(seen: &DestinationState, state: &WorkerState) -> Option<String> {
-    let mut late =
-        state.late.iter().filter(|it| seen.flow.is_common_outage && it.destination.as_ref() == Some(&seen.name));
-    late.find_map(|it| match &it.obstacle {
-        Some(Obstacle::BreakerOpen { error }) => Some(format!("the attempts of other workers fail: {error}")),
-        _ => None,
-    })
-}
-
-fn destination(
-    destination: &checked::Destination,
-    seen: &DestinationState,
-    state: &WorkerState,
-    audience: Audience,
-) -> Option<Cause> {
-    let name = &destination.name;
-    let down = |kind: CauseKind, what: &str, why: String| {
-        Cause::new(kind, format!("Destination {name} {what}"), why).down(&[&format!("destination.{name}")])
-    };
-    match destination_state(destination, Some(seen), state) {
-        status::DestinationState::Down => Some(down(
-            CauseKind::DestinationUnavailable,
-            "unavailable",
-            format!("{}; its messages wait, and do not use up their attempts", held_because(seen, audience)?),
-        )),
-        status::DestinationState::BreakerOpen => Some(down(
-            CauseKind::DestinationBreakerOpen,
-            "blocked by its breaker",
-            failures(seen, audience).or_else(|| seen.held_because.clone()).or_else(|| outage_elsewhere(seen, state))?,
-        )),
-        status::DestinationState::Throttled => {
-            let left = words(seen.throttled_until?.saturating_duration_since(Instant::now()));
-            let why = format!("its receiver has asked for a back-off with Retry-After; its messages wait {left} more");
-            Some(Cause::new(CauseKind::DestinationThrottled, format!("Destination {name} throttled"), why))
-        }
-        status::DestinationState::Failing if seen.flow.has_common_failure => {
-            let why = format!(
-                "{}. Check what all its requests share, such as signing, headers, transforms and the proxy. \
-                 Workers disable no endpoint meanwhile, so disable those yourself that are really gone",
-                seen.flow.public_failure
-            );
-            Some(down(CauseKind::DestinationFailing, "failing", why).since(seen.failing.map(|(_, since)| since)))
-        }
-        status::DestinationState::Failing if seen.flow.always_fails => Some(
-            down(CauseKind::DestinationFailing, "failing", failures(seen, audience)?)
-                .since(seen.failing.map(|it| it.1)),
-        ),
-        status::DestinationState::Failing => {
-            // The backlog may be that of other destinations.
-            let has_own =
-                seen.queued > 0 || seen.in_flight > 0 || seen.retries_until.is_some_and(|at| at.elapsed() < RECENT);
-            let is_wanted = state.backlog.counted_at.is_none() || (state.backlog.outbox.pending > 0 && has_own);
-            let is_recent = seen.last_failure.as_ref().is_none_or(|(_, at)| at.elapsed() < RECENT);
-            let cause = Cause::new(
-                CauseKind::DestinationFailing,
-                format!("Destination {name} failing"),
-                failures(seen, audience)?,
-            );
-            // A bad message between good ones fails for a moment each time, and has a cause of its own.
-            // The good ones may be those of other workers, whose counts arrive later.
-            let moment = if state.lease.workers > 1 { SILENT + COUNT_EVERY } else { SILENT };
-            let has_lasted = seen.failing.is_some_and(|(count, since)| count > 1 && since.elapsed() >= moment);
-            (has_lasted && (is_wanted || is_recent)).then(|| cause.since(seen.failing.map(|(_, since)| since)))
-        }
-        status::DestinationState::Up => {
-            let since = seen.silent_since.filter(|since| since.elapsed() >= SILENT)?;
-            let why = format!("deliveries in progress: {}, and none got a response", seen.in_flight);
-            Some(Cause::new(CauseKind::DestinationSilent, format!("Destination {name} silent"), why).since(Some(since)))
-        }
-        _ => None,
-    }
-}
-
-/// Why all messages of a destination wait, or those of one queue or partition.
-pub(crate) fn held_because(seen: &DestinationState, audience: Audience) -> Option<String> {
-    let pause = seen.pause.as_ref().filter(|_| audience.has_login()).map(|it| format!("paused by {}", it.changed_by));
-    pause.or_else(|| seen.held_because.clone()).or_else(|| {
-        let fault = seen.flow.unavailable.as_ref()?;
-        let what = if fault.is_outage { "cannot store" } else { "not connected" };
-        Some(format!("{what}: {}", audience.read(&fault.text())))
-    })
-}
-
-/// How often it failed, and why.
-pub(crate) fn failures(seen: &DestinationState, audience: Audience) -> Option<String> {
-    let (count, _) = seen.failing?;
-    let (failed, which) = match count {
-        1 => ("the last attempt failed".to_owned(), ""),
-        _ => (format!("{count} attempts in a row failed"), ", the last one"),
-    };
-    Some(match &seen.last_failure {
-        Some((why, at)) => format!("{failed}{which} {} ago: {}", words(at.elapsed()), audience.read(why)),
-        None => failed,
-    })
 }
 
 fn inbox(relay: &checked::Relay, state: &WorkerState, audience: Audience) -> Vec<Cause> {

@@ -15,7 +15,10 @@ use queuebox_engine::{inbox::observer::Arrival, worker::WorkerState};
 use crate::{
     ManagementParts,
     audience::Audience,
-    causes::{self, Cause},
+    causes::{
+        self, Cause,
+        destinations::{destination_state, held_because, worst_trouble},
+    },
     database_check::DatabaseCheck,
 };
 
@@ -176,13 +179,13 @@ fn destinations(
     let view = |destination: &checked::Destination| {
         let found = state.dispatcher.destinations.iter().find(|found| found.name == destination.name);
         let failing = found.and_then(|found| found.failing);
-        let held =
-            found.and_then(|it| causes::held_because(it, audience).or_else(|| causes::outage_elsewhere(it, state)));
+        let elsewhere = found.and_then(|it| worst_trouble(it, state)?.elsewhere);
+        let held = elsewhere.or_else(|| held_because(found?, audience));
         let held = held.as_deref().map(redact);
         let last_error = found.and_then(|found| Some(audience.read(&found.last_failure.as_ref()?.0).to_owned()));
         let delivered_before = state.lease.health.delivered_before.contains(&destination.name);
         let unproven = state.lease.health.unproven.contains(&destination.name);
-        let state = causes::destination_state(destination, found, state);
+        let state = destination_state(destination, found, state);
         let is_held = matches!(state, DestinationState::Down | DestinationState::Throttled | DestinationState::Paused);
         DestinationStatus {
             name: destination.name.clone(),

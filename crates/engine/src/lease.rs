@@ -129,6 +129,8 @@ pub struct HealthState {
     pub outdated_elsewhere: Option<String>,
     /// The late messages of the other workers.
     pub late_elsewhere: Vec<LateMessages>,
+    /// The worst trouble of the other workers, by Destination.
+    pub troubles_elsewhere: BTreeMap<String, crate::trouble::Trouble>,
     /// The attempts of the other workers since their start, by worker and Destination.
     pub attempts_elsewhere: BTreeMap<String, BTreeMap<String, AttemptCounts>>,
     /// What has happened at the other workers' Sources, each with the name of its Source.

@@ -29,6 +29,7 @@ pub mod source_events;
 pub mod spans;
 pub mod tail;
 pub mod transform;
+pub mod trouble;
 pub mod worker;
 
 pub use outbox::holds::follow_triggers;

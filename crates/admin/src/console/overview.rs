@@ -145,12 +145,15 @@ fn destinations(
         let slots = console.parts.rates.of(&destination.name);
         let minute = last_minute(&slots);
         let slowdown = seen.and_then(|seen| crate::flow::slowdown(&seen.flow));
-        let (tone, word) = match causes::destination_state(destination, seen, state) {
+        let (tone, word) = match causes::destinations::destination_state(destination, seen, state) {
             DestinationState::Paused => (Tone::Quiet, "Paused"),
             DestinationState::Down => (Tone::Bad, "Unavailable"),
             DestinationState::BreakerOpen => (Tone::Bad, "Blocked by breaker"),
             DestinationState::Throttled => (Tone::Warning, "Throttled"),
             DestinationState::Failing => (Tone::Bad, "Failing"),
+            _ if causes.iter().any(|it| it.is(&[CauseKind::DestinationSilent], &destination.name)) => {
+                (Tone::Warning, "No response")
+            }
             _ if slowdown.is_some() => (Tone::Warning, "Slowed down"),
             _ if minute.delivered > 0 => (Tone::Good, "Delivering"),
             _ => (Tone::Good, "Ready"),
@@ -165,7 +168,8 @@ fn destinations(
             CauseKind::DestinationSilent,
         ];
         let is_named = causes.iter().any(|cause| cause.is(&kinds, &destination.name));
-        let failures = seen.filter(|_| !is_named).and_then(|seen| causes::failures(seen, console.audience()));
+        let failures =
+            seen.filter(|_| !is_named).and_then(|seen| causes::destinations::failures(seen, console.audience()));
         let reason = failures.map(|why| redact(&why)).or(slowdown);
         let path = |tab| list_path(tab, Some(("destination", &destination.name)));
         html! {

@@ -220,11 +220,13 @@ impl Worker {
         let time_at_cpu_limit = health.time_at_cpu_limit.clone();
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
         let findings = Findings::new(&metrics);
+        let (backlog, backlog_seen) = watch::channel(Backlog::default());
         let health = Protocols::new(
             config.relay.clone(),
             health,
             dispatcher.clone(),
             findings.surveyed.subscribe(),
+            backlog_seen.clone(),
             FigureCounter::new(metrics.clone(), findings.rejected.clone()),
         );
         let (state, lease) = watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });
@@ -275,7 +277,6 @@ impl Worker {
             spawn_until("dispatcher", &stop_tasks, dispatching.run()),
         ];
 
-        let (backlog, backlog_seen) = watch::channel(Backlog::default());
         let (count_now, look_now) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
         let context = Context {
             relay: config.relay.clone(),

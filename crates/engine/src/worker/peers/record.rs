@@ -19,6 +19,7 @@ use crate::{
         evidence::{Digest, Evidence, consensus::Observations},
     },
     source_events::{Rejections, SourceEvents},
+    trouble::Trouble,
     worker::shares::Reservations,
 };
 
@@ -132,6 +133,9 @@ pub struct Delays {
     /// Its rows wait because another worker has newer routes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_outdated_routes: bool,
+    /// What is wrong with each Destination that has trouble.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub troubles: BTreeMap<String, Trouble>,
 }
 
 /// A Source or Destination.

@@ -42,6 +42,7 @@ use self::{
     serving::{Decision, Serving},
 };
 use super::{
+    Backlog,
     peers::{Connector, Peers, RELEASE, RolloutSection, Standing, WorkerRecord},
     shares::Workers,
     surveyed::Surveyed,
@@ -87,6 +88,7 @@ pub(super) struct Protocols {
     attempts: Arc<Mutex<Attempts>>,
     dispatcher: watch::Receiver<DispatcherState>,
     surveyed: watch::Receiver<Surveyed>,
+    backlog: watch::Receiver<Backlog>,
     peers: Peers,
     own: WorkerRecord,
     text: String,
@@ -116,6 +118,7 @@ impl Protocols {
         options: HealthOptions,
         dispatcher: watch::Receiver<DispatcherState>,
         surveyed: watch::Receiver<Surveyed>,
+        backlog: watch::Receiver<Backlog>,
         figures: FigureCounter,
     ) -> Self {
         let rollout = Rollout::new(config.clone(), &options);
@@ -132,6 +135,7 @@ impl Protocols {
             attempts: Arc::new(Mutex::new(Attempts { destinations, ..Attempts::default() })),
             dispatcher,
             surveyed,
+            backlog,
             peers: Peers::default(),
             text: own.to_text(),
             own,
@@ -197,6 +201,9 @@ impl Protocols {
         own.receivers = receivers::compare(&self.config, &dispatcher, &mut self.attempts.lock(), &self.peers, now);
         own.throttles = throttles::own_counts(&dispatcher);
         own.delays = delays::find(&self.config, &self.surveyed.borrow(), &dispatcher);
+        if !self.peers.is_empty() {
+            own.delays.troubles = delays::troubles(&dispatcher, &self.backlog.borrow());
+        }
         own.figures = self.figures.count(&self.own.figures, &self.config, self.peers.is_empty(), now);
         if self.config.routes_in_database() {
             let known = self.peers.with_routes_of(ownership, name).chain([&self.own]).map(|it| &it.checked_terms);
@@ -311,6 +318,7 @@ impl Protocols {
             delivered_before: names(|it| it.delivered_before),
             outdated_elsewhere: outdated.map(|(name, _)| name.to_owned()),
             late_elsewhere: self.peers.running().flat_map(|it| it.delays.late.clone()).collect(),
+            troubles_elsewhere: delays::worst_elsewhere(&self.own, &self.peers),
             attempts_elsewhere: attempts.collect(),
             sources_elsewhere: self.peers.all().flat_map(|it| it.figures.sources.clone()).collect(),
             rejections_elsewhere: self.peers.all().flat_map(|it| it.figures.rejections.clone()).collect(),

@@ -46,8 +46,6 @@ pub struct FlowState {
     pub has_paused_batch: bool,
     /// All attempts have failed for `breaker.openFor`.
     pub always_fails: bool,
-    /// The failures of all workers together are an outage. This one may have had none.
-    pub is_common_outage: bool,
     /// The messages that have failed last. Some may have finished since.
     pub last_failed: Vec<Uuid>,
     /// The newest message in memory, while messages wait for a limit.
@@ -387,7 +385,6 @@ impl Flow {
             unavailable: self.history.unavailable.fault(now).cloned(),
             public_failure: self.history.public_failure.clone(),
             always_fails: self.always_fails(),
-            is_common_outage: self.down_since.is_some(),
             last_failed: self.history.failed.clone(),
             recoveries: self.recoveries,
             counts: self.counts_to_share(),
