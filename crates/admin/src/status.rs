@@ -164,7 +164,7 @@ pub(crate) fn sources(
             messages: Arrival::ALL.map(|outcome| (outcome.as_str().to_owned(), count(outcome))).into(),
             last_arrival_seconds_ago: activity.history.last_arrival.map(|_| activity.silence().as_secs()),
             lag: activity.events.lag,
-            rejects_all: causes::sources::is_rejecting(&activity),
+            rejects_all: causes::sources::rejects_all(source, worker),
         }
     };
     parts.relay.sources.iter().map(view).collect()

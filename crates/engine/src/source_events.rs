@@ -169,6 +169,10 @@ pub struct SourceEvents {
     pub rereadings: Option<Recent<String>>,
     /// Verified requests with a body that were answered as handshakes.
     pub handshakes: Option<Recent<()>>,
+    /// When the last message came that was stored as a new one, or was filtered.
+    pub last_usable: Option<Moment>,
+    /// The messages since then that were refused, or were dead letters on arrival.
+    pub unusable: Option<Recent<()>>,
 }
 
 impl SourceEvents {
@@ -186,6 +190,11 @@ impl SourceEvents {
         self.warning = self.warning.take().or_else(|| other.warning.clone());
         Recent::merge_into(&mut self.doubtful_repeats, other.doubtful_repeats.as_ref());
         Recent::merge_into(&mut self.refusals, other.refusals.as_ref());
+        self.last_usable = self.last_usable.into_iter().chain(other.last_usable).max_by_key(|it| it.time);
+        let last_usable = self.last_usable;
+        let is_current = |it: &Recent<()>| last_usable.is_none_or(|usable| it.last_at.is_after(usable));
+        self.unusable.take_if(|it| !is_current(it));
+        Recent::merge_into(&mut self.unusable, other.unusable.as_ref().filter(|it| is_current(it)));
         Recent::merge_into(&mut self.gaps, other.gaps.as_ref());
         Recent::merge_into(&mut self.rereadings, other.rereadings.as_ref());
         Recent::merge_into(&mut self.handshakes, other.handshakes.as_ref());
@@ -194,6 +203,7 @@ impl SourceEvents {
     pub(crate) fn expire(&mut self) {
         Recent::expire(&mut self.doubtful_repeats);
         Recent::expire(&mut self.refusals);
+        Recent::expire(&mut self.unusable);
         Recent::expire(&mut self.gaps);
         Recent::expire(&mut self.rereadings);
         Recent::expire(&mut self.handshakes);

@@ -21,6 +21,8 @@ use crate::audience::Audience;
 const LAGGING: Duration = Duration::from_secs(30);
 /// Senders test a URL with a few requests, when it is set up or once in some days.
 const HANDSHAKES_MAX: u64 = 10;
+/// This many unusable messages in a row are no single bad ones.
+const UNUSABLE_MIN: u64 = 3;
 
 /// The events of all workers together.
 pub(crate) fn events_of_relay(source: &checked::Source, state: &WorkerState) -> SourceEvents {
@@ -56,8 +58,15 @@ fn given_up(name: &str, lost: LostWebhooks) -> Cause {
     Cause::new(CauseKind::WebhooksGivenUp, what, why)
 }
 
+/// Whether the Source can use nothing that it gets, whatever the reason is.
+pub(crate) fn rejects_all(source: &checked::Source, state: &WorkerState) -> bool {
+    let is_lasting = |it: Recent<()>| it.count >= UNUSABLE_MIN && it.last_at.elapsed() < rejected_webhooks::REMEMBERED;
+    state.sources.get(&source.name).is_some_and(is_rejecting)
+        || events_of_relay(source, state).unusable.is_some_and(is_lasting)
+}
+
 /// Whether the Source has rejected every webhook since its last message, and one of them recently.
-pub(crate) fn is_rejecting(activity: &SourceActivity) -> bool {
+fn is_rejecting(activity: &SourceActivity) -> bool {
     activity.history.rejects_all().is_some_and(|it| it.last + rejected_webhooks::REMEMBERED > jiff::Timestamp::now())
 }
 

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 pub use self::history::{History, LostWebhooks};
 use crate::{
     inbox::observer::Arrival,
-    source_events::{Moment, SourceEvents, age},
+    source_events::{Moment, Recent, SourceEvents, age},
 };
 
 /// A path is reported when it has found nothing in this many messages, and never anything.
@@ -55,6 +55,16 @@ impl SourceActivity {
         match self.events.counts.get_mut(outcome.as_str()) {
             Some(count) => *count += 1,
             None => _ = self.events.counts.insert(outcome.as_str().to_owned(), 1),
+        }
+        match outcome {
+            Arrival::Stored | Arrival::Filtered => {
+                self.events.last_usable = Some(Moment::now());
+                self.events.unusable = None;
+            }
+            Arrival::DoubtfulRepeat | Arrival::DeadLetter | Arrival::Refused => {
+                Recent::add(&mut self.events.unusable, ())
+            }
+            Arrival::Repeat | Arrival::GivenUp => {}
         }
         // A webhook is given up long after it has arrived.
         if outcome != Arrival::GivenUp {

@@ -149,8 +149,10 @@ impl RelayView<'_> {
     /// The warning of a Source that rejects every webhook. Anyone can send wrong requests, so it stays `Receiving`.
     pub fn rejected_webhooks(&self, name: &str, now: Timestamp) -> Option<Cause> {
         let mut states = self.fresh(now).flat_map(|sample| &sample.status.sources);
-        let message = format!("rejects every webhook: `kubectl queuebox explain {}` has the reason", self.seen.name());
-        states.any(|it| it.name == name && it.rejects_all).then(|| Cause::new(reason::WEBHOOKS_REJECTED, message))
+        let source = states.find(|it| it.name == name && it.rejects_all)?;
+        let noun = if matches!(source.kind.as_str(), "http" | "") { "webhook" } else { "message" };
+        let message = format!("rejects every {noun}: `kubectl queuebox explain {}` has the reason", self.seen.name());
+        Some(Cause::new(reason::WEBHOOKS_REJECTED, message))
     }
 
     /// Missing keys of Secrets that workers need for the database, a Source or a Destination.
