@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use queuebox_api::status::OutboxBacklog;
 pub use queuebox_api::status::WorkerStatus;
+use queuebox_api::status::{Backlog, OutboxBacklog};
 
 /// Maximum age of a report that counts as current.
 pub const FRESH: Duration = Duration::from_secs(30);
@@ -76,12 +76,17 @@ pub fn work(samples: &[Sample], now: Timestamp) -> Option<Work> {
 /// The most recent count among the workers, with its time. A worker without its database keeps showing an old count,
 /// which is ignored.
 pub fn freshest(samples: &[Sample], now: Timestamp) -> Option<(Timestamp, &OutboxBacklog)> {
+    freshest_of_both_tables(samples, now).map(|(at, backlog)| (at, &backlog.outbox))
+}
+
+/// The same with the inbox.
+pub fn freshest_of_both_tables(samples: &[Sample], now: Timestamp) -> Option<(Timestamp, &Backlog)> {
     let is_down = |sample: &Sample| sample.status.database.failing_for().is_some_and(|it| it >= DATABASE_DOWN_AFTER);
     let reported = samples.iter().filter(|sample| sample.is_fresh(now) && !is_down(sample));
     let counted = reported.filter_map(|sample| {
         let backlog = sample.status.backlog.as_ref()?;
         let ago = Duration::try_from_secs_f64(backlog.counted_seconds_ago).unwrap_or_default();
-        Some((sample.at.checked_sub(ago).unwrap_or(sample.at), &backlog.outbox))
+        Some((sample.at.checked_sub(ago).unwrap_or(sample.at), backlog))
     });
     counted.max_by_key(|(at, _)| *at)
 }

@@ -9,7 +9,7 @@ use queuebox_api::spec::status::{BacklogStatus, RelayStatus};
 use queuebox_api::value::short_age;
 
 use crate::plan::{
-    sample::{age, freshest, work},
+    sample::{age, freshest_of_both_tables, work},
     workers::RelayView,
 };
 
@@ -25,17 +25,19 @@ pub(super) fn numbers(view: &RelayView<'_>, now: Timestamp) -> RelayStatus {
     let counted_at = before.observed_at.map(|time| time.0);
     let is_shown = pending.is_some();
     let kept = RelayStatus { backlog, pending, oldest, dead, ..RelayStatus::default() };
-    let Some((at, outbox)) = freshest(view.samples, now) else {
+    let Some((at, counted)) = freshest_of_both_tables(view.samples, now) else {
         let is_current = counted_at.is_some_and(|at| age(at, now) < NUMBERS_KEPT);
         return if is_current { kept } else { RelayStatus { backlog: kept.backlog, ..RelayStatus::default() } };
     };
+    let outbox = &counted.outbox;
+    let dead = outbox.dead + counted.inbox.iter().map(|source| source.dead).sum::<i64>();
     #[allow(clippy::cast_possible_truncation, reason = "ages in seconds")]
     let oldest = outbox.oldest_due_age_seconds as i64;
     let fresh = BacklogStatus {
         pending: Some(outbox.pending),
         startable: work(view.samples, now).map(|work| work.rows),
         oldest_seconds: Some(oldest),
-        dead: Some(outbox.dead),
+        dead: Some(dead),
         observed_at: Some(Time(at)),
     };
     let has_moved = has_moved(before.pending, fresh.pending)
@@ -49,7 +51,7 @@ pub(super) fn numbers(view: &RelayView<'_>, now: Timestamp) -> RelayStatus {
         backlog: Some(fresh),
         pending: Some(outbox.pending),
         oldest: Some(short_age(oldest)),
-        dead: Some(outbox.dead),
+        dead: Some(dead),
         ..RelayStatus::default()
     }
 }

@@ -59,8 +59,9 @@ pub fn relay(view: &RelayView<'_>, outcome: &Outcome, timers: &mut ProblemTimers
     let numbers = numbers(view, now);
     match numbers.backlog.as_ref().and_then(|it| it.dead) {
         Some(dead) if dead > 0 => {
-            let text = "list them with kubectl queuebox dead-letters, send them again with its replay";
-            conditions.set(Type::DeadLettering, State::True, reason::DEAD_ROWS, text);
+            let text =
+                format!("`kubectl queuebox explain {}` says how to list them, and to send them again", seen.name());
+            conditions.set(Type::DeadLettering, State::True, reason::DEAD_ROWS, &text);
         }
         Some(_) => conditions.set(Type::DeadLettering, State::False, reason::NO_DEAD_ROWS, ""),
         None => conditions.set(Type::DeadLettering, State::Unknown, reason::PENDING, "not counted yet"),
@@ -188,7 +189,9 @@ fn delivering(view: &RelayView<'_>, timers: &mut ProblemTimers, now: Timestamp) 
         Health::Failing(Cause::new(reason::DESTINATION_FAILING, texts.join("; ")))
     } else if view.fresh(now).map(|sample| sample.status.no_route_per_minute).sum::<i64>() > NO_ROUTE_MAX {
         let text = format!(
-            "more than {NO_ROUTE_MAX} messages within a minute matched no route: add one, then replay --code no_route"
+            "more than {NO_ROUTE_MAX} messages within a minute had no route: `kubectl queuebox dead-letters {} \
+             list --code no_route` says what each needs",
+            view.seen.name()
         );
         Health::Failing(Cause::new(reason::NO_ROUTE, text))
     } else if outbox.oldest_due_age_seconds > limit.as_secs_f64() {

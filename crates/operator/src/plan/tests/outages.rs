@@ -406,3 +406,17 @@ fn a_source_that_rejects_every_webhook_has_a_warning_and_one_event() {
         assert_eq!(condition(&observed.sources[0], "Receiving").0, "True");
     }
 }
+
+#[test]
+fn dead_letters_of_both_tables_count() {
+    let (mut observed, mut memory) = (namespace(relay(json!({}))), Memory::default());
+    step(&mut observed, &mut memory, at(0));
+    roll_out(&mut observed);
+    let mut status = working("Up", 0, 0.0);
+    status["backlog"]["outbox"]["dead"] = json!(1);
+    status["backlog"]["inbox"] = json!([{"source": "pay", "dead": 240}, {"source": "tickets", "dead": 2}]);
+    say(&mut observed, status, at(1));
+    step(&mut observed, &mut memory, at(1));
+    assert_eq!(observed.relays[0].status()["dead"], 243);
+    assert_eq!(condition(&observed.relays[0], "DeadLettering").0, "True");
+}
