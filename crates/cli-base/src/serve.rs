@@ -60,8 +60,19 @@ pub async fn run(options: &RunOptions) -> anyhow::Result<()> {
     match serve(options).await {
         // The kubelet restarts a container after any exit, and the operator would report a failure as a crash.
         Err(error) if options.cluster && error.is::<AddressChanged>() => Ok(()),
+        Err(error) if options.cluster => Err(anyhow::Error::msg(with_summary(&crate::process::chain(&error)))),
         outcome => outcome,
     }
+}
+
+/// Repeats the first sentence after an error of several lines, because the operator shows the last line of the log.
+fn with_summary(error: &str) -> String {
+    if !error.trim_end().contains('\n') {
+        return error.to_owned();
+    }
+    let line = Vec::from_iter(error.split_whitespace()).join(" ");
+    let sentence = line.split_once(". ").map_or(line.as_str(), |(sentence, _)| sentence);
+    format!("{error}\nqueuebox: {sentence:.300}")
 }
 
 async fn serve(options: &RunOptions) -> anyhow::Result<()> {

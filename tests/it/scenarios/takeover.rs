@@ -301,9 +301,17 @@ async fn the_script_keeps_times_that_change_with_each_update_on_mysql() {
 }
 
 async fn a_start_before_the_takeover_names_it_first(kind: Kind) {
-    let (is_ok, _, log) = with_old_relay(kind).await.command(&["run"]).await;
+    let world = with_old_relay(kind).await;
+    let (is_ok, _, log) = world.command(&["run"]).await;
     assert!(!is_ok && log.contains("is not taken over yet; run \"queuebox takeover\""), "{log}");
     assert!(log.contains("would send all its rows again"), "{log}");
+    // The operator shows the last line of a pod's log.
+    let world = world.relay(json!({ "pod": { "env": [{ "name": "DATABASE_URL", "value": "" }] } }));
+    let (_, _, log) = world.command(&["run", "--cluster", "--address=127.0.0.1"]).await;
+    assert!(
+        log.lines().last().unwrap().starts_with("queuebox: ") && log.trim_end().ends_with("being sent again"),
+        "{log}"
+    );
 }
 
 on_servers!(a_start_before_the_takeover_names_it_first);
