@@ -3,6 +3,8 @@
 //! Invariants: liveness depends on no server. No check takes longer than three seconds. Readiness of pods is sticky,
 //! so that a database that fails later never takes every pod out of the Service at once.
 
+use std::sync::atomic::Ordering;
+
 use axum::{
     Json,
     http::StatusCode,
@@ -44,8 +46,15 @@ pub(crate) async fn live() -> Response {
 }
 
 /// `/readyz` and `/startupz`.
-pub(crate) fn ready_for_pods(readiness: Readiness) -> Response {
-    process(match readiness {
+pub(crate) fn ready_for_pods(parts: &ManagementParts) -> Response {
+    let has_registered = || {
+        if !parts.has_registered.load(Ordering::Relaxed) && (parts.state)().lease.fence.is_some() {
+            parts.has_registered.store(true, Ordering::Relaxed);
+        }
+        parts.has_registered.load(Ordering::Relaxed)
+    };
+    process(match *parts.readiness.borrow() {
+        Readiness::Ready if !has_registered() => Component::down("starting"),
         Readiness::Ready => Component::up(None),
         Readiness::Starting | Readiness::Unknown => Component::down("starting"),
         Readiness::Stopping => Component::down("stopping"),

@@ -128,6 +128,8 @@ pub struct ManagementParts {
     pub deleted: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     /// The state of the process.
     pub readiness: watch::Receiver<Readiness>,
+    /// Whether a worker of this process was ever seen registered in the database. It outlasts a reload.
+    pub has_registered: Arc<std::sync::atomic::AtomicBool>,
     /// The outcomes of messages.
     pub tail: Tail,
     /// Since when each cause lasts. [`watch_causes`] maintains it.
@@ -203,8 +205,8 @@ pub fn router(parts: ManagementParts) -> Router {
 /// The routes that only read.
 fn watching(parts: Arc<ManagementParts>, database: Arc<DatabaseCheck>) -> Router {
     let pods = {
-        let readiness = parts.readiness.clone();
-        get(move || async move { health::ready_for_pods(*readiness.borrow()) })
+        let parts = parts.clone();
+        get(move || async move { health::ready_for_pods(&parts) })
     };
     let ready = {
         let (parts, database) = (parts.clone(), database.clone());

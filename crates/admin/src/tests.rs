@@ -163,6 +163,7 @@ impl World {
             missing: Arc::new(Vec::new),
             deleted: Arc::new(Vec::new),
             readiness: seen,
+            has_registered: Arc::default(),
             tail: Tail::default(),
             cause_log: CauseLog::default(),
             late: LateDescriptions::default(),

@@ -66,6 +66,8 @@ pub struct Parts {
     pub admin_auth: Option<AdminAuth>,
     /// Who may open the console.
     pub console: ConsoleAccess,
+    /// Shared with the ports of earlier manifests, so that a reload keeps the process ready.
+    pub has_registered: Arc<std::sync::atomic::AtomicBool>,
 }
 
 /// The routes, and the switch for readiness.
@@ -102,6 +104,7 @@ pub fn router(parts: Parts) -> (Router, watch::Sender<Readiness>) {
         metrics: parts.metrics,
         admin_auth: parts.admin_auth,
         console: parts.console,
+        has_registered: parts.has_registered,
         rates: Rates::default(),
         tail: parts.tail,
         cause_log: CauseLog::default(),

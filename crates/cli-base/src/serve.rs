@@ -362,6 +362,7 @@ impl Server {
             config: version,
             admin_auth,
             console,
+            has_registered: ports.has_registered.clone(),
         });
         ready.send_replace(Readiness::Ready);
         ports.startup.open(router.merge(record.unwrap_or_default()));

@@ -42,6 +42,18 @@ fn stall_everything(state: &mut WorkerState) {
 }
 
 #[tokio::test]
+async fn pod_is_ready_from_its_first_registration_on() {
+    let reads = std::sync::atomic::AtomicUsize::new(0);
+    let world = World::with(MANIFESTS, move || match reads.fetch_add(1, std::sync::atomic::Ordering::SeqCst) {
+        1 => working(),
+        _ => WorkerState::default(),
+    });
+    for expected in [StatusCode::SERVICE_UNAVAILABLE, StatusCode::OK, StatusCode::OK] {
+        assert_eq!(world.get("/readyz").await.0, expected);
+    }
+}
+
+#[tokio::test]
 async fn refused_row_is_no_failure_of_the_database() {
     let (status, down) = seen(|state| state.dispatcher.refused = Some("a trigger raises".into())).await;
     assert_eq!((kinds(&status), down.len()), (vec![CauseKind::OutboxRowsRefused], 0));

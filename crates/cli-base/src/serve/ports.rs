@@ -20,6 +20,8 @@ pub(super) struct Ports {
     pub management: SocketAddr,
     /// What the management port serves.
     pub startup: StartupRouter,
+    /// Whether a worker behind these ports has registered in the database.
+    pub has_registered: std::sync::Arc<std::sync::atomic::AtomicBool>,
     data_socket: Socket,
     /// Where the two listen if the manifest has no address.
     usual: UsualAddresses,
@@ -43,7 +45,8 @@ impl Ports {
             let task = queuebox_supervisor::spawn("management port", || false, serve(listener, startup.router()));
             (Some(AbortOnDropHandle::new(task)), address)
         };
-        Ok(Self { data, management, startup, data_socket, usual, asked, management_task: task })
+        let has_registered = Default::default();
+        Ok(Self { data, management, startup, has_registered, data_socket, usual, asked, management_task: task })
     }
 
     /// Whether these are the ports that `relay` asks for.

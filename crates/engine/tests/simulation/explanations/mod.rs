@@ -72,6 +72,7 @@ impl Pod {
             deleted: Arc::new(Vec::new),
             admin_auth: None,
             log_outs: Default::default(),
+            has_registered: Default::default(),
             version: "sim",
             config: String::new(),
             webhooks: Default::default(),
