@@ -100,7 +100,7 @@ pub enum Error<D: Driver> {
 /// The advice after a server has refused a connection because it has too many.
 pub const FULL: &str = "; raise that limit, or end other connections. Each worker takes up to database.poolSize + 1";
 
-const BUSY: &str = "no free connection in time; if the database is running, increase database.poolSize";
+const BUSY: &str = "no connection in time, because all are in use; increase database.poolSize";
 
 impl<D: Driver> Error<D> {
     fn cause(&self) -> Option<&D::Error> {
@@ -269,7 +269,7 @@ pub fn text(error: &sqlx::Error) -> String {
             Some(code) => format!("{} ({code})", answer.message()),
             None => answer.message().to_owned(),
         },
-        sqlx::Error::PoolTimedOut => BUSY.to_owned(),
+        sqlx::Error::PoolTimedOut => "no connection could be opened in time".to_owned(),
         sqlx::Error::Io(cause) => format!("the connection failed: {cause}"),
         sqlx::Error::Tls(cause) => format!("TLS failed: {cause}"),
         // The driver quotes the line of a private key that it cannot read.

@@ -188,7 +188,11 @@ impl<DB: Database> SqlxPool<DB> {
         let inner = match acquired {
             Ok(inner) => inner,
             Err(error @ sqlx::Error::PoolTimedOut) => {
-                return Err(Box::pin(reason()).await.unwrap_or(Error::Sql(error)));
+                // A server that has refused until now may accept the connection that asks for the reason.
+                let are_all_in_use =
+                    Arc::strong_count(&self.links) > self.pool.options().get_max_connections() as usize;
+                let otherwise = if are_all_in_use { Error::Busy } else { Error::Sql(error) };
+                return Err(Box::pin(reason()).await.unwrap_or(otherwise));
             }
             Err(error @ sqlx::Error::PoolClosed) => return Err(Error::Sql(error)),
             Err(error) => return Err(connect_error(error)),
