@@ -1,7 +1,6 @@
 //! The output of commands, as text or as one JSON value on standard output, and the progress of long work.
 
 use std::{
-    borrow::Cow,
     fmt,
     io::{self, Write as _},
     time::Duration,
@@ -9,6 +8,7 @@ use std::{
 
 use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
+pub use queuebox_core::terminal::{printable, visible};
 use serde::Serialize;
 
 /// Output format.
@@ -50,26 +50,6 @@ pub fn write(text: fmt::Arguments<'_>, end: &str) {
         }
         Ok(()) => {}
     }
-}
-
-/// Writes invisible characters as in JSON, such as `\u202e`, so that JSON keeps its meaning. U+202E would reverse the
-/// text behind it, and U+200B makes two keys look alike. Joiners stay, since emoji and some scripts need them.
-pub fn visible(text: &str) -> Cow<'_, str> {
-    let is_invisible = |c: char| matches!(c, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}' | '\u{2066}'..='\u{2069}' | '\u{feff}');
-    if !text.contains(is_invisible) {
-        return text.into();
-    }
-    text.chars().map(|c| if is_invisible(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() }).collect()
-}
-
-/// Removes control characters, which could affect a terminal, and shows invisible ones. Topics, keys and errors come
-/// from senders and remote servers.
-pub fn printable(text: &str) -> Cow<'_, str> {
-    let acts = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
-    if !text.contains(acts) {
-        return visible(text);
-    }
-    visible(&text.replace("\r\n", "\n").replace(acts, "\u{fffd}")).into_owned().into()
 }
 
 /// Prints a result as one line of JSON.

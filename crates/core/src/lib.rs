@@ -39,6 +39,7 @@ pub mod signature;
 pub mod standard_headers;
 pub mod tables;
 pub mod template;
+pub mod terminal;
 
 pub use fault::{Class, ErrorText, Fault, FaultCode, Signal};
 pub use lane::{Lane, LaneSet};

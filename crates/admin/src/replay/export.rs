@@ -9,6 +9,7 @@ use queuebox_core::{
     message::State,
     ports::{MessageHistory, Scope, history::HistoryRow},
     redact::redact,
+    terminal::json_line,
 };
 use queuebox_engine::memory::MemoryLimit;
 
@@ -124,24 +125,8 @@ impl Scan {
             }
             let json = serde_json::to_string(&entry);
             let json = json.map_err(|error| RequestError::Invalid(format!("{}: {error}", row.id)))?;
-            return Ok(Some(Line { id: row.id, text: line(&json), lack: entry.lack(), exported: self.exported }));
+            return Ok(Some(Line { id: row.id, text: json_line(&json), lack: entry.lack(), exported: self.exported }));
         }
         Ok(None)
     }
-}
-
-/// The same JSON in one line that a terminal can show. A stored payload may have line breaks between its values, and
-/// control characters in its strings.
-fn line(json: &str) -> String {
-    let mut line = String::with_capacity(json.len() + 1);
-    for character in json.chars() {
-        match character {
-            '\n' | '\r' | '\t' => line.push(' '),
-            _ if character.is_control() || matches!(character, '\u{200b}'..='\u{206f}' | '\u{feff}') => {
-                line.push_str(&format!("\\u{:04x}", u32::from(character)));
-            }
-            _ => line.push(character),
-        }
-    }
-    line + "\n"
 }
