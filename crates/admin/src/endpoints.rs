@@ -105,15 +105,22 @@ pub(crate) async fn find(
     Ok(found)
 }
 
-/// The endpoints whose tenant or id is this text, as it is or in lower case.
+/// The endpoints whose id is this text, as it is or in lower case, and those whose tenant is this text in any case.
 pub(crate) async fn search(history: &dyn MessageHistory, relay: &Relay, text: &str) -> Result<Vec<Summary>, Fault> {
-    let (values, mut all) = ([text.to_owned(), text.to_lowercase()], Vec::<Summary>::new());
+    let mut all = Vec::<Summary>::new();
     for destination in &relay.destinations {
-        for by in [By::Id, By::Tenant] {
-            let mut found = find(history, destination, by, &values).await?;
-            found.retain(|new| all.iter().all(|it| (&it.destination, &it.id) != (&new.destination, &new.id)));
-            all.extend(found);
+        let Some(from) = destination.endpoints() else { continue };
+        let mut values = vec![text.to_owned(), text.to_lowercase()];
+        let mut found = find(history, destination, By::Id, &values).await?;
+        found.extend(find(history, destination, By::Tenant, &values).await?);
+        // No index helps with other spellings, so they come last.
+        if found.is_empty() {
+            let tables = history.endpoints()?;
+            values = tables.tenants_like(&tables.describe(&from.table, None).await?, text).await?;
+            found = find(history, destination, By::Tenant, &values).await?;
         }
+        let mut ids = std::collections::HashSet::new();
+        all.extend(found.into_iter().filter(|it| ids.insert(it.id.clone())));
     }
     Ok(all)
 }

@@ -1,19 +1,19 @@
 //! The filters of the list of messages. They have the names and the rules of those of the admin API.
 
 use maud::{Markup, html};
-use queuebox_api::checked::Route;
+use queuebox_api::checked::{Keep, Route};
 use queuebox_core::{
     message::State,
     ports::{
         Scope,
         history::{EndpointFilter, HistoryFilter, HistoryRow},
     },
-    settings::OnSent,
 };
 
 use super::{
     Console, Pairs,
     deliveries::Deliveries,
+    format::clock,
     page::Problem,
     repair::{in_utc, value},
 };
@@ -36,8 +36,9 @@ pub(super) struct Filters<'a> {
     /// The other filters are those of the outbox.
     source: Option<String>,
     routes: &'a [Route],
-    keeps_sent: bool,
-    pub deliveries: Deliveries,
+    /// The outbox has the delivered messages since this time. With `onSent: Delete`, it has none.
+    sent_since_us: Option<i64>,
+    deliveries: Deliveries,
 }
 
 impl<'a> Filters<'a> {
@@ -46,27 +47,39 @@ impl<'a> Filters<'a> {
         let fields =
             own.map(|(name, it)| (name.clone(), if name.starts_with("created") { in_utc(it) } else { it.clone() }));
         let fields = admin::fields_of(fields).map_err(|failure| Problem::invalid(failure.error))?;
+        let kept_since_us = match console.parts.relay.retention.outbox.as_ref().and_then(|it| it.finished) {
+            Some(Keep::Age(age)) => jiff::Timestamp::now().checked_sub(age).map_or(i64::MIN, |it| it.as_microsecond()),
+            Some(Keep::Count(_)) | None => i64::MIN,
+        };
         Ok(Self {
             filter: Request::parse(Scope::Outbox, Verb::List, &fields)?.filter,
             source: value(pairs, "source").map(str::to_owned),
             routes: &console.parts.relay.routes,
-            keeps_sent: console.parts.relay.outbox.on_sent != OnSent::Delete,
+            sent_since_us: console.keeps_sent().then_some(kept_since_us),
             deliveries: Deliveries::default(),
         })
     }
 
     /// Must come before a list that may have forwarded messages of the inbox, which a search may find too.
     pub async fn follow_deliveries(&mut self, console: &Console, is_search: bool) -> Result<(), Problem> {
-        let has_sources = !console.parts.relay.sources.is_empty();
-        if self.source.is_some() || (has_sources && (is_search || !self.keeps_sent)) {
-            self.deliveries = Deliveries::read(console.parts.history.as_ref(), self.source.as_deref()).await?;
+        if (is_search || self.sent_since_us.is_none()) && !console.parts.relay.sources.is_empty() {
+            self.deliveries = Deliveries::read(console.parts.history.as_ref(), self.source()).await?;
         }
         Ok(())
     }
 
-    /// Whether a list may lack unfinished deliveries, and have their received messages instead.
+    /// Whether a list may have received messages whose delivery is not finished.
     pub fn lacks_deliveries(&self) -> bool {
-        self.deliveries.is_cut && (self.source.is_some() || !self.keeps_sent)
+        self.deliveries.is_cut
+    }
+
+    /// Whether a row is that of a received message whose delivery is known to be unfinished.
+    pub fn awaits_delivery(&self, row: &HistoryRow) -> bool {
+        self.deliveries.inbox.contains(&row.id)
+    }
+
+    pub fn source(&self) -> Option<&str> {
+        self.source.as_deref()
     }
 
     fn matcher(&self) -> Matcher<'_> {
@@ -79,7 +92,11 @@ impl<'a> Filters<'a> {
 
     /// Whether other rows of a list stand for this one: its copies, or the outbox row of a received message.
     pub fn is_listed_elsewhere(&self, row: &HistoryRow) -> bool {
-        row.is_copied() || (is_forwarded(row) && self.keeps_sent && self.source.is_none())
+        let is_in_outbox = match self.sent_since_us {
+            Some(since_us) => row.finished_at_us.unwrap_or(row.created_at_us) >= since_us,
+            None => self.awaits_delivery(row),
+        };
+        row.is_copied() || (is_forwarded(row) && is_in_outbox)
     }
 
     pub fn endpoint(&self) -> Option<EndpointFilter> {
@@ -91,12 +108,9 @@ impl<'a> Filters<'a> {
         if self.filter.endpoint.is_some() { ENDPOINT_WINDOW } else { WINDOW }
     }
 
-    /// Received messages have no destination. The others have a source only if they were forwarded.
+    /// Received messages have no destination.
     pub fn may_match(&self, table: Scope) -> bool {
-        match table {
-            Scope::Outbox => self.source.is_none() || !self.deliveries.outbox.is_empty(),
-            Scope::Inbox => self.filter.destination.is_none() && self.filter.endpoint.is_none(),
-        }
+        table == Scope::Outbox || (self.filter.destination.is_none() && self.filter.endpoint.is_none())
     }
 
     /// Whether a search of the whole table can skip rows. The database knows neither patterns nor routes.
@@ -109,11 +123,11 @@ impl<'a> Filters<'a> {
         HistoryFilter { sources: Vec::from_iter(self.source.clone()), ..self.matcher().in_database(states) }
     }
 
+    /// Only its headers have the Source of a row of the outbox, so the caller checks that.
     pub fn matches(&self, row: &HistoryRow) -> bool {
         self.filter.created_after_us.is_none_or(|after| row.created_at_us > after)
             && self.filter.created_before_us.is_none_or(|before| row.created_at_us < before)
-            && (self.source.is_none() || self.source == row.source || self.deliveries.outbox.contains(&row.id))
-            && !(is_forwarded(row) && self.deliveries.inbox.contains(&row.id))
+            && (self.source.is_none() || row.source.is_none() || self.source == row.source)
             && self.matcher().matches(row)
     }
 }
@@ -129,14 +143,20 @@ pub(super) fn form(console: &Console, pairs: &Pairs) -> Markup {
             (choice("Destination", "destination", relay.destinations.iter().map(|it| it.name.as_str()).collect(), pairs))
             @if console.has_endpoints() { label { "Endpoint" input type="text" name="endpoint" value=[value(pairs, "endpoint")]; } }
             @for (name, title) in [("createdAfter", "Created after (UTC)"), ("createdBefore", "Created before (UTC)")] {
-                label.time { (title) input type="datetime-local" name=(name) value=[value(pairs, name).map(|it| it.trim_end_matches('Z'))]; }
+                label.time { (title) input type="datetime-local" step="1" name=(name) value=[value(pairs, name).and_then(time_field)]; }
             }
             button type="submit" { "Filter" }
         }
     }
 }
 
-fn choice<'a>(title: &str, field: &str, mut names: Vec<&'a str>, pairs: &'a Pairs) -> Markup {
+/// A time from an address, as a field of a form takes it.
+pub(super) fn time_field(text: &str) -> Option<String> {
+    let time: jiff::Timestamp = in_utc(text).parse().ok()?;
+    Some(clock(time.as_microsecond()).replace(' ', "T"))
+}
+
+pub(super) fn choice<'a>(title: &str, field: &str, mut names: Vec<&'a str>, pairs: &'a Pairs) -> Markup {
     let chosen = value(pairs, field);
     names.extend(chosen.filter(|name| !names.contains(name)));
     html! {

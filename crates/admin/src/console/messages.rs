@@ -12,7 +12,7 @@ use queuebox_core::{
     Uuid,
     ports::{
         Scope,
-        history::{HistoryRow, Search, SearchResult},
+        history::{HistoryCursor, HistoryRow, Search},
     },
 };
 use queuebox_engine::memory::MemoryLimit;
@@ -25,13 +25,14 @@ use super::{
     endpoints,
     filters::{self, Filters, WINDOW},
     format::{clock, short},
-    list, lookup,
+    list,
+    lookup::{Lookup, Part, Rest, Way},
     page::{Page, Problem, Section, message_path},
     repair::value,
     tabs::{self, TABS, Tab},
 };
 use crate::{
-    explain::search::{KEY_PATIENCE, of_key},
+    explain::search::KEY_PATIENCE,
     replay::{Cursor, unknown_field},
 };
 
@@ -45,18 +46,10 @@ const SHORT_KEY_PATIENCE: Duration = Duration::from_secs(2);
 const END: &str = "end";
 
 /// The parameters besides the filters:
-/// - `by` is `key` or `text` for `q`. Without it, that is a key, and a text if no message has that key. `filters` lets the
-///   database look for those in all messages.
+/// - `by` is `key` or `text` for `q`. Without it, that is a key, and a text if no message has that key. `filters` reads
+///   all messages instead of the newest.
 /// - `outbox` and `inbox` say where each table is gone on with.
 const PARAMETERS: [&str; 5] = ["q", "by", "state", "outbox", "inbox"];
-
-/// Where a page looks for its rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
-    Newest,
-    Key,
-    AllMessages,
-}
 
 /// What is asked for.
 struct Asked<'a> {
@@ -67,8 +60,8 @@ struct Asked<'a> {
 }
 
 impl<'a> Asked<'a> {
-    fn parse(console: &'a Console, mut pairs: Pairs) -> Result<Self, Problem> {
-        pairs.retain(|(_, value)| !value.trim().is_empty());
+    fn parse(console: &'a Console, pairs: &Pairs) -> Result<Self, Problem> {
+        let pairs = super::filled(pairs);
         let known = [&PARAMETERS[..], &filters::NAMES].concat();
         if let Some((name, _)) = pairs.iter().find(|(name, _)| !known.contains(&name.as_str())) {
             return Err(Problem::invalid(unknown_field(name, &known)));
@@ -81,7 +74,7 @@ impl<'a> Asked<'a> {
     }
 
     fn get(&self, name: &str) -> &str {
-        value(&self.pairs, name).unwrap_or_default().trim()
+        value(&self.pairs, name).unwrap_or_default()
     }
 
     /// The first page with these changes.
@@ -99,38 +92,54 @@ impl<'a> Asked<'a> {
     fn way(&self) -> Way {
         match self.get("by") {
             "key" => Way::Key,
-            "filters" if self.get("q").is_empty() => Way::AllMessages,
+            "filters" => Way::AllMessages,
             _ => Way::Newest,
         }
     }
 
     /// How many rows the database returns. It knows neither the filters nor most tabs.
-    fn limit(&self, way: Way) -> u32 {
+    fn limit(&self, way: Way, table: Scope) -> u32 {
         match way {
-            Way::Key => SHOWN,
             _ if self.filters.is_given() => self.filters.window(),
+            Way::Key => 2 * SHOWN,
+            // All of these may be forwarded ones, which a list leaves out.
+            Way::AllMessages if table == Scope::Inbox => WINDOW,
             // Up to half of these are originals, which a list leaves out.
             _ if matches!(self.tab, Tab::All | Tab::Done) => 2 * SHOWN,
             _ => WINDOW,
         }
     }
 
-    /// The first rows of a result that are in the tab and match the filters. Unless `shows_all`, it leaves out the rows
-    /// that others stand for.
-    fn narrow(&self, found: SearchResult, shows_all: bool) -> SearchResult {
-        let is_shown = |row: &HistoryRow| {
-            self.tab.has(row) && self.filters.matches(row) && (shows_all || !self.filters.is_listed_elsewhere(row))
+    /// Where this page begins in a table. `None` if the pages before have read all of it.
+    fn start(&self, table: Scope) -> Result<Option<Option<HistoryCursor>>, Problem> {
+        Ok(match self.get(table.as_str()) {
+            END => None,
+            "" => Some(None),
+            text => Some(Some(
+                Cursor::parse(table, text).ok_or_else(|| Problem::invalid("This page has expired."))?.place(),
+            )),
+        })
+    }
+
+    /// The page that cancels the waiting messages of these filters.
+    fn cancel_link(&self) -> String {
+        let is_inbox = self.filters.source().is_some() && self.filters.may_match(Scope::Inbox);
+        let name_there = |name: &str| match (name, is_inbox) {
+            ("key", true) => Some("aggregateId".to_owned()),
+            ("topic", true) | ("source", false) => None,
+            _ => filters::NAMES.contains(&name).then(|| name.to_owned()),
         };
-        let rows = found.places.into_iter().zip(found.rows).filter(|(_, row)| is_shown(row));
-        let first = SearchResult::of(&Search { limit: SHOWN, ..Search::default() }, rows.collect(), found.next);
-        SearchResult { is_unordered: found.is_unordered, ..first }
+        let mut pairs = Pairs::from_iter(is_inbox.then(|| ("table".to_owned(), "inbox".to_owned())));
+        pairs.extend(self.pairs.iter().filter_map(|(name, value)| Some((name_there(name)?, value.clone()))));
+        format!("/console/cancel?{}", super::query(&pairs))
     }
 }
 
 /// What was found in both tables.
+#[derive(Default)]
 struct Found {
-    outbox: SearchResult,
-    inbox: SearchResult,
+    outbox: Part,
+    inbox: Part,
 }
 
 impl Found {
@@ -138,10 +147,24 @@ impl Found {
         self.outbox.rows.is_empty() && self.inbox.rows.is_empty()
     }
 
+    /// Leaves to the next page what is older than the last row of a table that has filled this page.
+    fn keep_order_of_pages(&mut self, asked: &Asked<'_>) -> Result<(), Problem> {
+        let end = |part: &Part| part.rest.filter(|_| part.rows.len() == SHOWN as usize).map(|rest| rest.read_to_us);
+        let (table, part, end_us) = match (end(&self.outbox), end(&self.inbox)) {
+            (Some(outbox), inbox) if Some(outbox) >= inbox => (Scope::Inbox, &mut self.inbox, outbox),
+            (_, Some(inbox)) => (Scope::Outbox, &mut self.outbox, inbox),
+            _ => return Ok(()),
+        };
+        let newer = part.rows.iter().take_while(|(_, row)| row.created_at_us >= end_us).count();
+        part.truncate(newer, asked.start(table)?.flatten());
+        Ok(())
+    }
+
     /// The rows of both tables in one list by their times, which keeps the order of each table.
     fn merged(&self) -> Vec<(Scope, &HistoryRow)> {
-        let (mut inbox, mut rows) = (self.inbox.rows.iter().map(|row| (Scope::Inbox, row)).peekable(), Vec::new());
-        for row in &self.outbox.rows {
+        let mut inbox = self.inbox.rows.iter().map(|(_, row)| (Scope::Inbox, row)).peekable();
+        let mut rows = Vec::new();
+        for (_, row) in &self.outbox.rows {
             rows.extend(std::iter::from_fn(|| inbox.next_if(|(_, other)| other.created_at_us > row.created_at_us)));
             rows.push((Scope::Outbox, row));
         }
@@ -162,12 +185,12 @@ pub(super) async fn show(
     Extension(visitor): Extension<Visitor>,
     Query(pairs): Query<Pairs>,
 ) -> Result<Response, Problem> {
-    let mut asked = Asked::parse(&console, pairs)?;
+    let mut asked = Asked::parse(&console, &pairs)?;
     let text = asked.get("q").to_owned();
     if let Some(path) = by_id(&console, &text).await? {
         return Ok(Redirect::to(&path).into_response());
     }
-    asked.filters.follow_deliveries(&console, !text.is_empty()).await?;
+    asked.filters.follow_deliveries(&console, !text.is_empty() && asked.tab == Tab::Done).await?;
     let is_new_search = !text.is_empty() && asked.get("by").is_empty() && asked.is_first_page();
     let (endpoints, has_endpoints) =
         if is_new_search { endpoints::found(&console, &text).await } else { (html! {}, false) };
@@ -176,19 +199,16 @@ pub(super) async fn show(
     // The way to an endpoint must not wait for a search of the whole table.
     if is_new_search && !has_endpoints {
         let patience = if found.is_empty() { KEY_PATIENCE } else { SHORT_KEY_PATIENCE };
-        let in_time = |table| timeout(patience, find_in(&console, &asked, Way::Key, table));
-        let (outbox, inbox) = tokio::join!(in_time(Scope::Outbox), in_time(Scope::Inbox));
-        let (outbox, inbox) = (outbox.ok().and_then(Result::ok), inbox.ok().and_then(Result::ok));
-        is_key_unknown = outbox.is_none() || inbox.is_none();
-        let of_key = Found { outbox: outbox.unwrap_or_default(), inbox: inbox.unwrap_or_default() };
-        if !of_key.is_empty() {
-            found = of_key;
-            asked.pairs.push(("by".to_owned(), "key".to_owned()));
+        match timeout(patience, find(&console, &asked, Way::Key)).await {
+            Ok(Ok(of_key)) if of_key.is_empty() => {}
+            Ok(Ok(of_key)) => {
+                found = of_key;
+                asked.pairs.push(("by".to_owned(), "key".to_owned()));
+            }
+            _ => is_key_unknown = true,
         }
     }
-    // A search may match only the received message, as one for its idempotency key does.
-    let inbox = asked.narrow(found.inbox, !text.is_empty() && found.outbox.rows.is_empty());
-    let found = Found { outbox: asked.narrow(found.outbox, !text.is_empty()), inbox };
+    found.keep_order_of_pages(&asked)?;
     let is_by_key = asked.way() == Way::Key;
     // A count of the newest rows would not fit to what a search has found.
     let is_list = text.is_empty() && asked.get("by").is_empty();
@@ -206,7 +226,7 @@ pub(super) async fn show(
         }
         (filters::form(&console, &asked.pairs))
         @if !has_endpoints && !asked.get("endpoint").is_empty() { (endpoints::found(&console, asked.get("endpoint")).await.0) }
-        @if visitor.may_change() && Tab::Unfinished.includes(asked.tab) { p { a.button href="/console/cancel" { "Cancel waiting messages…" } } }
+        @if visitor.may_change() && Tab::Unfinished.includes(asked.tab) { p { a.button href=(asked.cancel_link()) { "Cancel waiting messages…" } } }
         @if is_by_key { p.muted { a href=(asked.link(&[("by", "text")])) { "Look for it as a text instead" } } }
         @if has_endpoints { p.muted { a href=(asked.link(&[("by", "key")])) { "Look for it as a key instead" } } }
         @if is_key_unknown {
@@ -223,17 +243,23 @@ pub(super) async fn show(
 }
 
 async fn find(console: &Console, asked: &Asked<'_>, way: Way) -> Result<Found, Problem> {
-    let (outbox, inbox) =
-        tokio::try_join!(find_in(console, asked, way, Scope::Outbox), find_in(console, asked, way, Scope::Inbox))?;
-    Ok(Found { outbox, inbox })
+    let is_search = !asked.get("q").is_empty();
+    let outbox = find_in(console, asked, way, Scope::Outbox, is_search).await?;
+    // A search may match only the received message, as one for its idempotency key does. And its outbox row may be gone.
+    let is_new = outbox.rows.is_empty() && asked.is_first_page();
+    let shows_forwarded = is_new && (is_search || (asked.tab == Tab::All && outbox.rest.is_none()));
+    Ok(Found { inbox: find_in(console, asked, way, Scope::Inbox, shows_forwarded).await?, outbox })
 }
 
-async fn find_in(console: &Console, asked: &Asked<'_>, way: Way, table: Scope) -> Result<SearchResult, Problem> {
-    let after = match asked.get(table.as_str()) {
-        place if place == END || !asked.filters.may_match(table) => return Ok(SearchResult::default()),
-        "" => None,
-        cursor => Some(Cursor::parse(table, cursor).ok_or_else(|| Problem::invalid("This page has expired."))?.place()),
-    };
+/// Unless `shows_all`, it leaves out the rows that others stand for.
+async fn find_in(
+    console: &Console,
+    asked: &Asked<'_>,
+    way: Way,
+    table: Scope,
+    shows_all: bool,
+) -> Result<Part, Problem> {
+    let Some(after) = asked.start(table)? else { return Ok(Part::default()) };
     let search = Search {
         text: asked.get("q").to_owned(),
         in_payloads: console.shows_payloads(),
@@ -241,13 +267,14 @@ async fn find_in(console: &Console, asked: &Asked<'_>, way: Way, table: Scope) -
         states: asked.tab.states(table),
         after,
         window: WINDOW,
-        limit: asked.limit(way),
+        limit: asked.limit(way, table),
     };
-    Ok(match way {
-        Way::Newest => lookup::newest(console, table, &asked.filters, &search).await?,
-        Way::Key => of_key(console.parts.history.as_ref(), &console.parts.relay, table, &search).await?,
-        Way::AllMessages => lookup::among_all(console, table, &asked.filters, &search).await?,
-    })
+    let lookup = Lookup { table, way, tab: asked.tab, filters: &asked.filters, search };
+    let is_shown = |row: &HistoryRow| {
+        let is_not_done = asked.tab == Tab::Done && asked.filters.awaits_delivery(row);
+        (shows_all && !is_not_done) || !asked.filters.is_listed_elsewhere(row)
+    };
+    Ok(lookup.read(console, SHOWN as usize, is_shown).await?)
 }
 
 /// The page of the message with this id.
@@ -262,18 +289,19 @@ async fn by_id(console: &Console, text: &str) -> Result<Option<String>, Problem>
 }
 
 /// Where a table is gone on with.
-fn next(table: Scope, found: &SearchResult) -> String {
-    found.next.map_or_else(|| END.to_owned(), |(place, _)| Cursor::new(table, place).to_string())
+fn next(table: Scope, part: &Part) -> String {
+    let after = |rest: Rest| rest.after.map(|place| Cursor::new(table, place).to_string());
+    part.rest.map_or_else(|| END.to_owned(), |rest| after(rest).unwrap_or_default())
 }
 
 async fn results(console: &Console, visitor: &Visitor, asked: &Asked<'_>, found: &Found) -> Markup {
     let rows = found.merged();
     let next = [next(Scope::Outbox, &found.outbox), next(Scope::Inbox, &found.inbox)];
     // Up to here both tables have been looked at.
-    let searched_to = [&found.outbox, &found.inbox].iter().filter_map(|found| Some(found.next?.1)).max();
+    let searched_to = [&found.outbox, &found.inbox].iter().filter_map(|found| Some(found.rest?.read_to_us)).max();
     let is_list = asked.get("q").is_empty() && asked.get("by").is_empty();
-    // Behind a large backlog, the newest rows have no delivered ones among them.
-    let may_find_more = asked.filters.narrows_in_database() || (asked.tab == Tab::Done && rows.is_empty());
+    let may_find_more =
+        asked.way() == Way::Newest && (!is_list || asked.filters.is_given() || rows.len() < SHOWN as usize);
     let all = asked.link(&[("by", "filters")]);
     html! {
         @if found.outbox.is_unordered {
@@ -296,9 +324,9 @@ async fn results(console: &Console, visitor: &Visitor, asked: &Asked<'_>, found:
             p.muted.note {
                 @if !found.outbox.is_unordered { "Read back to " (clock(searched_to)) " UTC. " }
                 a href=(asked.link(&[("outbox", &next[0]), ("inbox", &next[1])])) { "Look further back" }
-                @if is_list && may_find_more {
+                @if may_find_more {
                     ", or " a href=(all) { "search all messages" }
-                    @if asked.filters.endpoint().is_some() { " of this endpoint." } @else { ", which may read the whole table." }
+                    @if is_list && asked.filters.endpoint().is_some() { " of this endpoint." } @else { ", which may read the whole table." }
                 }
             }
         }
@@ -315,6 +343,7 @@ fn nothing(console: &Console, asked: &Asked<'_>, has_more: bool) -> Markup {
             } @else {
                 p {
                     @if has_more { "Nothing matches among the messages that this page has read. It has not read all of them." }
+                    @else if asked.way() == Way::Key { "No message has exactly this key." }
                     @else if asked.is_first_page() { "No such message." }
                     @else { "No further message matches." }
                 }

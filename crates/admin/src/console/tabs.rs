@@ -8,7 +8,13 @@ use queuebox_core::{
     },
 };
 
-use super::{Console, filters::Filters, format::number, lookup, page::Problem};
+use super::{
+    Console,
+    filters::Filters,
+    format::number,
+    lookup::{Lookup, Way},
+    page::Problem,
+};
 use crate::replay::{is_retrying, is_scheduled};
 
 /// Of each table, this many of the newest waiting and finished rows are counted. For dead letters and with filters, the
@@ -61,6 +67,11 @@ impl Tab {
         }
     }
 
+    /// Whether other tabs have rows in the same state.
+    pub fn is_part_of_a_state(self) -> bool {
+        !matches!(self, Self::All | Self::Unfinished | Self::Done)
+    }
+
     pub fn has(self, row: &HistoryRow) -> bool {
         let own = match (row.state, row.code()) {
             (State::Sent | State::Processed, _) => Self::Done,
@@ -94,20 +105,17 @@ pub(super) async fn counts(console: &Console, filters: &Filters<'_>) -> Result<C
     let mut counts = [(0, false); TABS.len()];
     let mut dead_letters = (!filters.is_given()).then_some(0);
     for table in [Scope::Outbox, Scope::Inbox] {
-        if !filters.may_match(table) {
-            continue;
-        }
         for kind in [Tab::Waiting, Tab::Dead, Tab::Done] {
             let window = if filters.is_given() || kind == Tab::Dead { filters.window() } else { COUNTED };
             let search = Search { states: kind.states(table), window, limit: window, ..Search::default() };
-            let mut found = lookup::newest(console, table, filters, &search).await?;
-            found.rows.retain(|row| filters.matches(row) && !filters.is_listed_elsewhere(row));
+            let lookup = Lookup { table, way: Way::Newest, tab: Tab::All, filters, search };
+            let found = lookup.read(console, usize::MAX, |row| !filters.is_listed_elsewhere(row)).await?;
             for ((tab, ..), (rows, is_cut)) in TABS.iter().zip(&mut counts) {
-                *rows += found.rows.iter().filter(|row| tab.has(row)).count() as u64;
-                *is_cut |= found.next.is_some() && (*tab == Tab::All || tab.states(table) == search.states);
+                *rows += found.rows.iter().filter(|(_, row)| tab.has(row)).count() as u64;
+                *is_cut |= found.rest.is_some() && (*tab == Tab::All || tab.states(table) == kind.states(table));
             }
             if kind == Tab::Dead {
-                dead_letters = dead_letters.filter(|_| found.next.is_none()).map(|sum| sum + found.rows.len() as u64);
+                dead_letters = dead_letters.filter(|_| found.rest.is_none()).map(|sum| sum + found.rows.len() as u64);
             }
         }
     }

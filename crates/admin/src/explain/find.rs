@@ -46,7 +46,7 @@ impl Explainer<'_> {
     pub async fn id(&self, id: Uuid) -> Result<Vec<Diagnosis>, RequestError> {
         let received = self.row(Scope::Inbox, id).await?;
         let originals = match &received {
-            Some(it) => forwarded(self.history, &it.message.row).await?.0.iter().map(|it| it.entry.row.id).collect(),
+            Some(it) => forwarded(self.history, &it.message.row).await?.iter().map(|it| it.entry.row.id).collect(),
             None => vec![id],
         };
         let mut found = Vec::from_iter(received);

@@ -29,7 +29,7 @@ use serde::Serialize;
 
 pub use self::{find::KeyReport, obstacles::Obstacles};
 pub(crate) use self::{
-    follow::{forwarded, inbox_id},
+    follow::forwarded,
     obstacles::{DESTINATION_HOLDS, describe, stops_forwarding, stops_outbox},
     sentences::public_error,
 };

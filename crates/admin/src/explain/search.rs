@@ -39,7 +39,7 @@ pub(crate) async fn of_key(
         filters.extend(parent.map(|parent| HistoryFilter { parent_id: Some(parent), ..all.clone() }));
         let mut ids = Vec::new();
         for received in received_as(history, relay, &search.text).await? {
-            for entry in forwarded(history, &received).await?.0 {
+            for entry in forwarded(history, &received).await? {
                 ids.extend(entry.children.iter().map(|child| child.0.id));
                 ids.extend(entry.children.is_empty().then_some(entry.entry.row.id));
             }

@@ -62,7 +62,7 @@ pub async fn rows(loaded: &Loaded, mark: Mark, sent_at: Instant) -> anyhow::Resu
 
 async fn read(history: &dyn MessageHistory, mark: Mark, since_us: i64) -> anyhow::Result<Found> {
     let search = |table: Scope, id: Uuid| {
-        mentions(history, table, id, Search { limit: ROWS_MAX, ..Search::default() }, Some(since_us))
+        mentions(history, table, id, Search { limit: ROWS_MAX, ..Search::default() }, since_us)
     };
     let received = match mark {
         Mark::Id(id) => {

@@ -370,6 +370,9 @@ impl Search {
 
     /// A column of the row says that it is meant.
     pub fn names(&self, row: &HistoryRow) -> bool {
+        if self.text.is_empty() {
+            return true;
+        }
         let text = self.text.to_lowercase();
         let names = [&row.topic, &row.key, &row.destination, &row.source, &row.event_type, &row.idempotency_key];
         let error = self.in_payloads.then_some(&row.last_error);
@@ -474,33 +477,32 @@ pub trait MessageHistory: Send + Sync + 'static {
     /// Looks for rows that people know something of. What it costs is bounded by `window`, whatever the size of the table. A store
     /// that can look into payloads by itself does it faster than this: here each of them is read, so they are few.
     async fn search(&self, table: Scope, search: &Search) -> Result<SearchResult, Fault> {
-        const READ_MAX: u32 = 500;
+        const READ_MAX: u32 = 2_000;
         // Without a text every row matches, so one more than the limit is enough.
-        let window =
-            if search.text.is_empty() { search.window.min(search.limit.saturating_add(1)) } else { search.window }
-                .max(1);
+        let most = if search.text.is_empty() { search.limit.saturating_add(1) } else { READ_MAX };
+        let window = search.window.min(most).max(1);
         let rows = self.newest(table, &search.states, search.after, window).await?;
-        let is_last = rows.len() < window as usize;
+        let end = rows.last().filter(|_| rows.len() >= window as usize).map(|(place, row)| (*place, row.created_at_us));
         let payload_max = if search.in_payloads { search.payload_max } else { 0 };
-        let (mut result, mut read) = (SearchResult::default(), 0);
-        let mut rows = rows.into_iter();
-        while let Some((cursor, row)) = rows.next() {
-            let place = (cursor, row.created_at_us);
-            let is_meant = search.names(&row) || {
-                read += 1;
-                self.entry(table, row.id, payload_max).await?.is_some_and(|entry| search.is_in(&entry))
-            };
-            if is_meant {
-                result.rows.push(row);
-                result.places.push(cursor);
+        let mut found = Vec::new();
+        for some in rows.chunks(ENTRIES_MAX) {
+            let unnamed = Vec::from_iter(some.iter().filter(|(_, row)| !search.names(row)).map(|(_, row)| row.id));
+            // One row may fail the statement. Its own read then reports that.
+            let mut small = self.small_entries(table, &unnamed, payload_max.min(SMALL_ENTRY)).await.unwrap_or_default();
+            small.retain(|entry| !search.in_payloads || entry.omitted.is_nothing());
+            for (place, row) in some {
+                let is_meant = match small.iter().find(|entry| entry.row.id == row.id) {
+                    Some(entry) => search.is_in(entry),
+                    None if search.names(row) => true,
+                    None => self.entry(table, row.id, payload_max).await?.is_some_and(|entry| search.is_in(&entry)),
+                };
+                found.extend(is_meant.then(|| (*place, row.clone())));
             }
-            let is_full = result.rows.len() >= search.limit as usize || read >= READ_MAX;
-            if is_full || rows.len() == 0 {
-                result.next = (!is_last || rows.len() > 0).then_some(place);
+            if found.len() > search.limit as usize {
                 break;
             }
         }
-        Ok(result)
+        Ok(SearchResult::of(search, found, end))
     }
 
     /// Moves rows that are in one of `states` (never `pending` or `processing`) and are neither erased nor an expanded parent back to `pending`, as

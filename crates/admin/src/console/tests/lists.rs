@@ -209,27 +209,46 @@ async fn the_totals_of_dead_letters_include_those_without_a_destination() {
 }
 
 #[tokio::test]
-async fn a_received_message_says_that_its_outbox_row_was_not_looked_for_everywhere() {
+async fn a_received_message_whose_outbox_row_is_gone_is_listed_and_says_so() {
     let world = open();
     world.memory.add(Scope::Inbox, inbox_row(1, State::Processed, "stripe", ""));
-    let path = format!("/console/messages/inbox/{}", id(1));
-    assert!(!get(&world, &path).await.2.contains("is not shown"));
     world.add((2..600).map(|n| outbox_row(n, State::Sent, "a")));
-    assert!(get(&world, &path).await.2.contains("Its way through the outbox is not shown"));
+    let path = format!("/console/messages/inbox/{}", id(1));
+    assert!(get(&world, "/console/messages?source=stripe").await.2.contains(&path));
+    assert!(get(&world, &path).await.2.contains("The outbox no longer has this message"));
+}
+
+#[tokio::test]
+async fn pages_of_both_tables_follow_each_other_in_time() {
+    let world = open();
+    world.add((101..=220).map(|n| outbox_row(n, State::Dead, "a")));
+    (1..=60).for_each(|n| world.memory.add(Scope::Inbox, inbox_row(n, State::Dead, "stripe", "bad_key")));
+    let (mut path, mut times) = ("/console/messages?state=dead".to_owned(), Vec::new());
+    loop {
+        let page = get(&world, &path).await.2;
+        times.extend(page.split("datetime=\"").skip(1).map(|rest| rest.split('"').next().unwrap().to_owned()));
+        if !page.contains("Look further back") {
+            break;
+        }
+        path = link(&page, "Look further back");
+    }
+    assert!(times.len() == 180 && times.is_sorted_by(|one, next| one >= next), "{times:?}");
 }
 
 #[tokio::test]
 async fn a_forwarded_webhook_is_listed_once_and_the_overview_leads_to_its_lists() {
     let world = open();
-    world.memory.add(Scope::Inbox, crate::memory::inbox_row(1, State::Processed, "stripe", "none"));
+    let finished_at_us = Some(jiff::Timestamp::now().as_microsecond());
+    world.memory.add(Scope::Inbox, HistoryRow { finished_at_us, ..inbox_row(1, State::Processed, "stripe", "none") });
     world.add([outbox_row(2, State::Pending, "payments")]);
+    world.memory.rows.lock().unwrap()[1].1.headers = json!({ "x-inbox-id": id(1), "x-source": "stripe" }).to_string();
     let listed = async |path: &str| {
         let page = get(&world, path).await.2;
         [1, 2].map(|number| page.contains(&id(number).to_string()))
     };
     assert_eq!(listed("/console/messages").await, [false, true]);
-    assert_eq!(listed("/console/messages?source=stripe").await, [true, false]);
-    assert_eq!(listed("/console/messages?q=k1").await, [true, false]);
+    assert_eq!(listed("/console/messages?source=stripe").await, [false, true]);
+    assert_eq!(listed("/console/messages?q=k1").await, [false, true]);
     let overview = get(&world, "/console").await.2;
     for (filter, has_it) in [("&inbox=end", true), ("&destination=hook", true), ("&destination=events", false)] {
         let path = format!("/console/messages?state=unfinished{filter}");
