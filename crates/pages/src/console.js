@@ -3,13 +3,14 @@
 
 // --- pages that show themselves again -------------------------------------------------------------
 
-const REFRESH_MS = 3000;
+const REFRESH_MS = 2000;
+const RESPONSE_MS = 10000;
 
 function isBusy(main) {
   const active = document.activeElement;
   const types = active && main.contains(active) && active.matches("input:not([type=checkbox]), select, textarea");
   const selects = !document.getSelection().isCollapsed;
-  return document.hidden || types || selects || main.querySelector("details[open], input:checked");
+  return types || selects || main.querySelector("details[open], input:checked");
 }
 
 // What a control does, which stays when its text changes.
@@ -36,40 +37,53 @@ function rememberFocus() {
   };
 }
 
+// Asks for this page again. Returns it, or what is wrong.
+async function fetchAgain() {
+  try {
+    const options = { headers: { accept: "text/html" }, signal: AbortSignal.timeout(RESPONSE_MS) };
+    const response = await fetch(location.href, options);
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    if (response.status === 401) return { problem: "Your login has ended. Reload the page to log in." };
+    if (response.ok && page.querySelector("main")) return { page };
+    const [title, detail] = [".problem h1", ".problem p"].map((part) => page.querySelector(part)?.textContent);
+    if (title) return { problem: [`${title}.`, detail].join(" ") };
+  } catch {
+    // The same as a response that is not from QueueBox.
+  }
+  return { problem: "This worker does not answer." };
+}
+
+function replaceContent(main, page) {
+  const restoreFocus = rememberFocus();
+  main.replaceChildren(...page.querySelector("main").childNodes);
+  document.querySelector("header.top nav")?.replaceWith(page.querySelector("header.top nav"));
+  addCopyButtons();
+  restoreFocus();
+}
+
+// The page of the tail only needs to know what is wrong.
 async function refresh() {
-  const main = document.querySelector("main[data-live]");
-  if (!main) return;
-  if (!isBusy(main)) {
-    try {
-      const response = await fetch(location.href, { headers: { accept: "text/html" } });
-      const page = new DOMParser().parseFromString(await response.text(), "text/html");
-      const next = page.querySelector("main[data-live]");
-      if (next && !isBusy(main)) {
-        const restoreFocus = rememberFocus();
-        main.replaceChildren(...next.childNodes);
-        document.querySelector("header.top nav")?.replaceWith(page.querySelector("header.top nav"));
-        addCopyButtons();
-        restoreFocus();
-      }
-      setOffline(!next);
-    } catch {
-      setOffline(true);
-    }
+  if (!document.querySelector("main[data-live], #tail")) return;
+  if (!document.hidden) {
+    const { page, problem } = await fetchAgain();
+    const main = document.querySelector("main[data-live]");
+    if (page && main && !isBusy(main)) replaceContent(main, page);
+    showProblem(problem);
   }
   setTimeout(refresh, REFRESH_MS);
 }
 
-function setOffline(isOffline) {
+function showProblem(problem) {
   let notice = document.getElementById("offline");
-  if (isOffline && !notice) {
+  if (!problem) return notice?.remove();
+  if (!notice) {
     notice = document.createElement("p");
     notice.id = "offline";
     notice.setAttribute("role", "alert");
-    notice.textContent = "QueueBox does not answer. This page shows what was last known, and tries again.";
     document.getElementById("content").prepend(notice);
-  } else if (!isOffline && notice) {
-    notice.remove();
   }
+  const text = `${problem} This page shows what was last known.`;
+  if (notice.textContent !== text) notice.textContent = text;
 }
 
 // --- ids to copy ----------------------------------------------------------------------------------
@@ -162,16 +176,16 @@ function tailRow(outcome) {
   return row;
 }
 
-function followTail(table) {
+function followTail(table, count = 0) {
   const state = document.getElementById("tail-state");
   const body = table.tBodies[0];
-  let count = 0;
   const events = new EventSource(table.dataset.events);
   events.onopen = () => (state.textContent = "Waiting for messages. New ones appear here.");
   events.onerror = () => {
-    // A browser connects again after the end of a stream, but gives up when it is refused.
-    const isRefused = events.readyState === EventSource.CLOSED;
-    state.textContent = isRefused ? "The stream has ended. Reload the page." : "QueueBox does not answer. Trying again…";
+    // A browser would connect again after the end of a stream, but give up when it is refused.
+    events.close();
+    state.textContent = "Not connected. Trying again…";
+    setTimeout(() => followTail(table, count), REFRESH_MS);
   };
   events.onmessage = (event) => {
     const outcome = JSON.parse(event.data);

@@ -10,7 +10,8 @@ use axum::{
     response::Response,
 };
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use sha2::Sha256;
+use queuebox_api::checked::Relay;
+use sha2::{Digest as _, Sha256};
 
 use crate::Role;
 
@@ -32,7 +33,6 @@ pub enum ConsoleAccess {
 
 /// How long a login lasts.
 pub(super) const SESSION_SECONDS: i64 = 12 * 3_600;
-const SESSION: &str = "queuebox-session";
 
 /// A login. Its cookie is `ENDS_AT.SLOT.SEAL`.
 #[derive(Debug, Clone, Copy)]
@@ -94,32 +94,31 @@ pub(super) fn open_session(entered: &str, secrets: &[(String, Role)]) -> Option<
     secrets.iter().any(is_known).then(|| format!("{}.{slot}.{hex}", session.ends_at))
 }
 
+/// Cookies ignore ports, so the consoles of several Relays on one host need a name each.
+fn session_cookie(relay: &Relay) -> String {
+    format!("queuebox-session-{}", hex::encode(&Sha256::digest(relay.uid())[..4]))
+}
+
 /// Returns the session of a request with its role, if one of the secrets has opened it and its time is not over.
-pub(super) fn session_of(headers: &HeaderMap, secrets: &[(String, Role)]) -> Option<(Session, Role)> {
-    let sealed = || {
-        let (ends_at, rest) = cookie(headers, SESSION)?.split_once('.')?;
-        let (slot, hex) = rest.split_once('.')?;
-        let ends_at = ends_at.parse().ok().filter(|ends_at| *ends_at > now())?;
-        let byte = |index| u8::from_str_radix(hex.get(index..index + 2)?, 16).ok();
-        Some((
-            Session { ends_at, slot: slot.parse().ok()? },
-            (0..hex.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>()?,
-        ))
-    };
-    let (session, bytes) = sealed()?;
+pub(super) fn session_of(headers: &HeaderMap, relay: &Relay, secrets: &[(String, Role)]) -> Option<(Session, Role)> {
+    let (ends_at, rest) = cookie(headers, &session_cookie(relay))?.split_once('.')?;
+    let (slot, sealed) = rest.split_once('.')?;
+    let session = Session { ends_at: ends_at.parse().ok().filter(|it| *it > now())?, slot: slot.parse().ok()? };
+    let bytes = hex::decode(sealed).ok()?;
     let fits =
         |secret: &str| !secret.is_empty() && seal(secret, session).is_some_and(|mac| mac.verify_slice(&bytes).is_ok());
     secrets.iter().find(|(secret, _)| fits(secret)).map(|(_, role)| (session, *role))
 }
 
-pub(super) fn with_session(response: Response, session: Option<&str>) -> Response {
-    with_cookie(response, SESSION, session.unwrap_or_default(), if session.is_some() { SESSION_SECONDS } else { 0 })
+pub(super) fn with_session(response: Response, relay: &Relay, session: Option<&str>) -> Response {
+    let seconds = if session.is_some() { SESSION_SECONDS } else { 0 };
+    with_cookie(response, &session_cookie(relay), session.unwrap_or_default(), seconds)
 }
 
+/// Other programs on the same host may have left cookies with any bytes.
 pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let all = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
-    all.flat_map(|line| line.split(';'))
-        .filter_map(|pair| pair.trim().split_once('='))
+    let all = headers.get_all(header::COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    all.filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='))
         .find_map(|(found, value)| (found == name).then_some(value))
 }
 

@@ -13,13 +13,13 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use queuebox_core::Uuid;
+use queuebox_core::{Fault, Uuid};
 
 use super::{
     Console,
     access::{ConsoleAccess, SESSION_SECONDS, Session, Visitor, cookie, is_same_origin, session_of, with_cookie},
     login,
-    page::Problem,
+    page::{HOME, Problem, with_menu},
 };
 use crate::{
     Credentials,
@@ -28,6 +28,12 @@ use crate::{
 
 /// The cookie with the token of forms.
 const FORM: &str = "queuebox-form";
+/// The pages that work while the database is down.
+const WITHOUT_DATABASE: [&str; 4] = [HOME, "/console/live", "/console/live/events", "/console/logout"];
+
+/// Why the database has not responded when this request came.
+#[derive(Clone)]
+pub(super) struct Unreachable(pub Option<Fault>);
 
 /// Lets a request through, or answers it: with the login page, or with what is wrong.
 pub(super) async fn guard(State(console): State<Arc<Console>>, mut request: Request, next: Next) -> Response {
@@ -37,12 +43,23 @@ pub(super) async fn guard(State(console): State<Arc<Console>>, mut request: Requ
     // A proxy that signs its requests signs them without a body.
     let target = request.uri().path_and_query().map_or("", |it| it.as_str());
     let credentials = Arc::new(Credentials::of(request.method(), target, headers, &[]));
-    let login = login_of(&console, &credentials).await;
+    // Both may wait for a database that is down.
+    let (login, database) = tokio::join!(login_of(&console, &credentials), console.database.run());
     let response = match admit(&console, &request, login, form_token.clone()) {
         Ok(visitor) => {
             request.extensions_mut().insert(credentials);
-            request.extensions_mut().insert(visitor);
-            next.run(request).await
+            request.extensions_mut().insert(visitor.clone());
+            let response = match database {
+                // Each statement would wait for a connection until its time-out.
+                Err(fault) if !WITHOUT_DATABASE.contains(&request.uri().path()) => {
+                    Problem::unavailable(fault.detail).into_response()
+                }
+                result => {
+                    request.extensions_mut().insert(Unreachable(result.err()));
+                    next.run(request).await
+                }
+            };
+            with_menu(response, &console, &visitor)
         }
         Err(refusal) => *refusal,
     };
@@ -85,7 +102,7 @@ enum Login {
 
 async fn login_of(console: &Console, credentials: &Credentials) -> Option<Login> {
     let ConsoleAccess::Login(secrets) = &console.access else { return None };
-    if let Some((session, role)) = session_of(&credentials.headers, &secrets())
+    if let Some((session, role)) = session_of(&credentials.headers, &console.parts.relay, &secrets())
         && !console.parts.log_outs.has_ended(session).await
     {
         return Some(Login::Session(session, role));

@@ -17,6 +17,8 @@ use queuebox_engine::tail::Status;
 use super::{
     Console, Pairs,
     access::Visitor,
+    filled,
+    filters::choice,
     guard::still_has_access,
     page::{Page, Problem, Section},
 };
@@ -24,8 +26,15 @@ use crate::{Credentials, answer::Failure, credentials::revocation, tail};
 
 const FILTERS: [&str; 4] = ["status", "destination", "topic", "key"];
 
-fn filled(pairs: Pairs) -> Pairs {
-    pairs.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+/// As the script names it in the rows.
+fn title(status: Status) -> &'static str {
+    match status {
+        Status::Sent => "Delivered",
+        Status::Failed => "Failed",
+        Status::Dead => "Dead letter",
+        Status::Expanded => "Routed",
+        Status::Dropped => "Dropped",
+    }
 }
 
 /// `GET /console/live`.
@@ -34,7 +43,7 @@ pub(super) async fn show(
     Extension(visitor): Extension<Visitor>,
     Query(pairs): Query<Pairs>,
 ) -> Result<Html<String>, Problem> {
-    let pairs = filled(pairs);
+    let pairs = filled(&pairs);
     tail::Filter::parse(pairs.clone()).map_err(|failure| Problem::invalid(failure.error))?;
     let given = |name: &str| pairs.iter().find(|(found, _)| found == name).map_or("", |(_, value)| value);
     let option =
@@ -46,12 +55,9 @@ pub(super) async fn show(
         form.filters.compact method="get" {
             label { "Outcome" select name=(FILTERS[0]) {
                 (option("", "All", given("status")))
-                @for status in Status::ALL { (option(status.as_str(), status.as_str(), given("status"))) }
+                @for status in Status::ALL { (option(status.as_str(), title(status), given("status"))) }
             } }
-            label { "Destination" select name=(FILTERS[1]) {
-                (option("", "All", given("destination")))
-                @for destination in &console.parts.relay.destinations { (option(&destination.name, &destination.name, given("destination"))) }
-            } }
+            (choice("Destination", FILTERS[1], console.parts.relay.destinations.iter().map(|it| it.name.as_str()).collect(), &pairs))
             @if console.has_endpoints() { label { "Endpoint" input type="text" name="endpoint" value=(given("endpoint")); } }
             label { "Topic" input type="text" name=(FILTERS[2]) value=(given("topic")) placeholder="order.*"; }
             label { "Key" input type="text" name=(FILTERS[3]) value=(given("key")); }
@@ -73,7 +79,7 @@ pub(super) async fn events(
     Extension(credentials): Extension<Arc<Credentials>>,
     Query(pairs): Query<Pairs>,
 ) -> Result<Response, Failure> {
-    let filter = tail::Filter::parse(filled(pairs))?;
+    let filter = tail::Filter::parse(filled(&pairs))?;
     let lines = tail::lines(&console.parts.tail, &console.parts.readiness, filter, console.audience())?;
     let lines = lines.take_until(revocation(move || still_has_access(console.clone(), credentials.clone())));
     // A line that is empty keeps the connection alive; as an event it would be a message.

@@ -29,11 +29,14 @@ pub(super) fn ask(console: &Console, request: &Request) -> Response {
             .into_response();
     }
     let back = request.uri().path_and_query().map_or(HOME, |path| path.as_str());
-    let back = if request.method() == Method::GET { back } else { HOME };
-    (StatusCode::UNAUTHORIZED, form(console, back, false)).into_response()
+    let page = match *request.method() {
+        Method::GET => form(console, back, None),
+        _ => form(console, HOME, Some("Your login has ended, so nothing was changed. Log in, and do it again.")),
+    };
+    (StatusCode::UNAUTHORIZED, page).into_response()
 }
 
-fn form(console: &Console, back: &str, is_refused: bool) -> Html<String> {
+fn form(console: &Console, back: &str, error: Option<&str>) -> Html<String> {
     let has_secrets = matches!(&console.access, ConsoleAccess::Login(secrets) if !secrets().is_empty());
     document(
         "Log in",
@@ -49,7 +52,7 @@ fn form(console: &Console, back: &str, is_refused: bool) -> Html<String> {
                         input #secret type="password" name="secret" autocomplete="current-password" required autofocus
                             aria-describedby="secret-help";
                         p #secret-help .muted { "The secret that " code { "Relay.spec.admin.auth" } " or " code { "readOnly" } " names." }
-                        @if is_refused { p.error role="alert" { "This token is not accepted." } }
+                        @if let Some(error) = error { p.error role="alert" { (error) } }
                         button.primary type="submit" { "Log in" }
                     }
                 } @else {
@@ -84,11 +87,11 @@ pub(super) async fn log_in(
         HOME
     };
     match open_session(login.secret.trim(), &secrets()) {
-        Some(session) => with_session(Redirect::to(back).into_response(), Some(&session)),
+        Some(session) => with_session(Redirect::to(back).into_response(), &console.parts.relay, Some(&session)),
         None => {
             tracing::warn!("a login to the console was refused");
             tokio::time::sleep(REFUSAL_PAUSE).await;
-            (StatusCode::UNAUTHORIZED, form(&console, back, true)).into_response()
+            (StatusCode::UNAUTHORIZED, form(&console, back, Some("This token is not accepted."))).into_response()
         }
     }
 }
@@ -107,5 +110,5 @@ pub(super) async fn log_out(State(console): State<Arc<Console>>, Extension(visit
         ))
         .into_response(),
     };
-    with_session(response, None)
+    with_session(response, &console.parts.relay, None)
 }

@@ -22,6 +22,7 @@ use super::{
     Console,
     access::Visitor,
     format::{count, counted, duration, number},
+    guard::Unreachable,
     messages::list_path,
     page::{Page, Section, Tone, badge},
     rates::{SLOTS, last_minute},
@@ -38,17 +39,31 @@ pub(super) const WAITING_MAX: u32 = 2_000;
 pub(super) async fn show(
     extract::State(console): extract::State<Arc<Console>>,
     Extension(visitor): Extension<Visitor>,
+    Extension(Unreachable(unreachable)): Extension<Unreachable>,
 ) -> Html<String> {
-    console.parts.late.refresh(&(console.parts.state)()).await;
-    let (state, causes) = causes::now(&console.parts, &console.database, console.audience()).await;
-    let waiting = waiting(&console, &state).await;
+    let has_database = unreachable.is_none();
+    if has_database {
+        console.parts.late.refresh(&(console.parts.state)()).await;
+    }
+    let mut state = (console.parts.state)();
+    let waiting = if has_database { waiting(&console, &state).await } else { None };
+    // The worker's last count may be from before a repair.
+    if waiting.as_ref().and_then(Waiting::total) == Some(0) {
+        state.backlog.outbox.oldest_due_age_us = 0;
+    }
+    let mut causes = causes::find(&console.parts, &state, unreachable.as_ref(), console.audience());
+    console.parts.cause_log.date(&mut causes);
     let mut groups = crate::flow::groups(&state, console.audience());
     // Endpoints have a section of their own.
     groups.retain(|group| {
         console.parts.relay.destinations.iter().all(|it| it.name != group.destination || it.endpoints().is_none())
     });
-    let failing_endpoints = super::endpoints::section(&console).await;
-    let sources = super::sources::section(&console, &state, &causes).await;
+    let failing_endpoints = if has_database {
+        super::endpoints::section(&console).await
+    } else {
+        html! {}
+    };
+    let sources = super::sources::section(&console, &state, &causes, has_database).await;
     let reporting = 1 + state.lease.health.attempts_elsewhere.values().filter(|it| !it.is_empty()).count();
     let content = html! {
         (super::verdict::section(&console, &state, &causes, waiting.as_ref().and_then(Waiting::total)))

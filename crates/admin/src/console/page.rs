@@ -33,7 +33,7 @@ pub(super) enum Section {
 /// A page of somebody who was let in.
 pub(super) struct Page<'a> {
     pub title: &'a str,
-    pub section: Section,
+    pub section: Option<Section>,
     /// Shows itself again every few seconds while nobody types.
     pub is_live: bool,
     /// What the search field holds.
@@ -45,7 +45,7 @@ pub(super) struct Page<'a> {
 
 impl Page<'_> {
     pub fn new(title: &str, section: Section, content: Markup) -> Page<'_> {
-        Page { title, section, is_live: false, search: "", dead_letters: None, content }
+        Page { title, section: Some(section), is_live: false, search: "", dead_letters: None, content }
     }
 
     pub fn live(self) -> Self {
@@ -58,7 +58,7 @@ impl Page<'_> {
         let dead = self.dead_letters.map_or_else(|| counted(last_counted), number);
         let has_dead = self.dead_letters.unwrap_or(last_counted) > 0;
         let entry = |section, path: &str, name: &str| {
-            html! { a href=(path) aria-current=[(self.section == section).then_some("page")] { (name) } }
+            html! { a href=(path) aria-current=[(self.section == Some(section)).then_some("page")] { (name) } }
         };
         let menu = html! {
             header.top {
@@ -66,7 +66,7 @@ impl Page<'_> {
                 nav aria-label="Pages" {
                     (entry(Section::Overview, HOME, "Overview"))
                     (entry(Section::Messages, "/console/messages", "Messages"))
-                    a href="/console/dead-letters" aria-current=[(self.section == Section::DeadLetters).then_some("page")] {
+                    a href="/console/dead-letters" aria-current=[(self.section == Some(Section::DeadLetters)).then_some("page")] {
                         "Dead letters"
                         @if has_dead { " " span.count.stopped[last_counted > 0 && !backlog.has_failures()] { (dead) } }
                     }
@@ -110,7 +110,7 @@ pub(super) fn starting(waits_for: Option<String>) -> Response {
 }
 
 /// What the page could not do, and why.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Problem {
     status: StatusCode,
     title: &'static str,
@@ -134,6 +134,17 @@ impl Problem {
 
     pub fn not_found(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, "Not found", detail.into())
+    }
+
+    /// The page of a message that is not in its table.
+    pub fn gone(console: &Console, table: Scope, id: queuebox_core::Uuid) -> Self {
+        let why = match table {
+            Scope::Outbox if !console.keeps_sent() => {
+                "This Relay deletes each message as soon as it is delivered. So it was delivered, unless a user has discarded it"
+            }
+            _ => "A user may have discarded it, or retention may have deleted it",
+        };
+        Self::not_found(format!("There is no message {id} in the {}. {why}.", table.as_str()))
     }
 
     pub fn invalid(detail: impl std::fmt::Display) -> Self {
@@ -172,18 +183,31 @@ impl From<queuebox_core::Fault> for Problem {
     }
 }
 
-impl IntoResponse for Problem {
-    fn into_response(self) -> Response {
-        let content = html! {
-            main.problem {
+impl Problem {
+    fn content(&self) -> Markup {
+        html! {
+            div.problem {
                 h1 { (self.title) }
-                p { (redact(&self.detail)) }
+                p.detail { (redact(&self.detail)) }
                 @if let Some((text, address)) = &self.link { p { a href=(address) { (text) } } }
                 p { a href=(HOME) { "Back to the overview" } }
             }
-        };
-        (self.status, document(self.title, None, &content)).into_response()
+        }
     }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let page = document(self.title, None, &html! { main { (self.content()) } });
+        (self.status, axum::Extension(self), page).into_response()
+    }
+}
+
+/// Gives the page of a [`Problem`] the menu and the search, which only a visitor who was let in may see.
+pub(super) fn with_menu(response: Response, console: &Console, visitor: &Visitor) -> Response {
+    let Some(problem) = response.extensions().get::<Problem>() else { return response };
+    let page = Page { section: None, ..Page::new(problem.title, Section::Overview, problem.content()) };
+    (problem.status, page.show(console, visitor)).into_response()
 }
 
 /// The state of a message in a word.

@@ -21,11 +21,11 @@ use super::{
 };
 use crate::causes::{self, Cause};
 
-pub(super) async fn section(console: &Console, state: &WorkerState, causes: &[Cause]) -> Markup {
+pub(super) async fn section(console: &Console, state: &WorkerState, causes: &[Cause], has_database: bool) -> Markup {
     let mut lines = Vec::new();
     let statuses = crate::status::sources(&console.parts, state, causes, &[]);
-    let mut all_waiting = Unfinished::new(console, state, State::Pending).await;
-    let mut all_dead = Unfinished::new(console, state, State::Dead).await;
+    let mut all_waiting = Unfinished::new(console, state, State::Pending, has_database).await;
+    let mut all_dead = Unfinished::new(console, state, State::Dead, has_database).await;
     for (manifest, own) in console.parts.relay.sources.iter().zip(statuses) {
         let events = causes::sources::events_of_relay(manifest, state);
         let source = SourceStatus { messages: events.counts, lag: events.lag, ..own };
@@ -57,11 +57,11 @@ struct Unfinished<'a> {
 }
 
 impl<'a> Unfinished<'a> {
-    async fn new(console: &'a Console, state: &'a WorkerState, kind: State) -> Self {
+    async fn new(console: &'a Console, state: &'a WorkerState, kind: State, has_database: bool) -> Self {
         let mut unfinished = Self { console, state, kind, in_outbox: Some((0, false)) };
         let all = if kind == State::Dead { state.backlog.outbox.dead } else { state.backlog.outbox.pending };
         if all > 0 && console.parts.relay.sources.iter().any(|it| it.settings.consumption == Consumption::Push) {
-            unfinished.in_outbox = unfinished.search(None).await;
+            unfinished.in_outbox = if has_database { unfinished.search(None).await } else { None };
         }
         unfinished
     }

@@ -61,7 +61,8 @@ fn links(state: &WorkerState, cause: &Cause) -> Markup {
     let held_key = |id: &str| state.backlog.held.first.iter().find(|it| it.dead_letter.to_string() == id);
     html! {
         ul.named {
-            @for message in &cause.messages {
+            // The table of failing endpoints names their tenants, which tell users more than ids do.
+            @for message in cause.messages.iter().filter(|_| cause.kind != CauseKind::EndpointsFailing) {
                 li {
                     a href={ "/console/messages/" (message.table) "/" (message.id) } {
                         @if let Some(title) = &message.title { (title) }
