@@ -35,7 +35,8 @@ pub(crate) async fn download(export: Export, caller: &Caller) -> Result<Response
         Ok(text) => stream::iter([Ok(text)]).left_stream(),
         Err(error) => stream::iter([Ok(last_line(&error))]).chain(stream::once(break_off(error))).right_stream(),
     });
-    let file = if allows_incomplete { "messages-incomplete.jsonl" } else { "messages.jsonl" };
+    let time = jiff::Timestamp::now().strftime("%Y-%m-%d-%H%M%S");
+    let file = format!("messages-{time}{}.jsonl", if allows_incomplete { "-incomplete" } else { "" });
     let headers = [
         (header::CONTENT_TYPE, "application/x-ndjson".to_owned()),
         (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{file}\"")),

@@ -430,9 +430,12 @@ async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow:
     for sentence in outcome.differences.sentences() {
         outln!("{sentence}");
     }
-    if let Some(to) = request.to.as_ref().or(request.filter.destination.as_ref()).filter(|_| outcome.without_route > 0)
-    {
+    if outcome.without_route > 0 {
+        let to = request.to.as_deref().or(request.filter.destination.as_deref()).unwrap_or("the same destination");
         outln!("Skipped {} whose topic has no route to {to}.", count(outcome.without_route, "message"));
+    }
+    for (from, to) in &outcome.redirections {
+        outln!("To send those of {from} to {to} instead, use --destination {from} --to {to}");
     }
     if let Some(counts) = outcome.webhooks.describe() {
         outln!("{}", crate::output::printable(&counts));

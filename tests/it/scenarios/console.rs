@@ -1,6 +1,9 @@
 //! Section V: the console, in a browser.
 
 mod confirmations;
+mod lists;
+mod repairs;
+mod states;
 
 use queuebox_testkit::{Answer, Browser};
 use serde_json::{Value, json};
@@ -193,10 +196,10 @@ async fn dead_letter_is_understood_and_corrected() {
     let later = world.db.insert(later).await;
     browser.open(&worker.management_url(&format!("/console/messages?q={later}"))).await;
     browser.press("Cancel…").await;
-    browser.press("Cancel the message").await;
+    browser.press("Cancel 1 message").await;
     browser.sees("1 message cancelled").await;
-    world.db.wait_states("outbox", &[("sent", 1)]).await;
-    for line in ["message of the outbox corrected", "scheduled message cancelled"] {
+    world.db.wait_states("outbox", &[("sent", 1), ("dead", 1)]).await;
+    for line in ["message of the outbox corrected", "cancellation of the outbox: 1 rows"] {
         worker.process.wait_output(line, PATIENCE).await;
     }
     world.finish().await;

@@ -42,7 +42,16 @@ pub(super) async fn correct(
 ) -> Result<Json<Corrected>, Failure> {
     let (id, correction) = (uuid(&id)?, Correction::parse(&fields(&body)?)?);
     Ok(Json(
-        replay::correct(admin.history.as_ref(), &admin.relay, &admin.webhooks, table, id, &correction, &caller).await?,
+        replay::correct(
+            (admin.history.as_ref(), admin.pauses.as_ref()),
+            &admin.relay,
+            &admin.webhooks,
+            table,
+            id,
+            &correction,
+            &caller,
+        )
+        .await?,
     ))
 }
 

@@ -14,6 +14,7 @@ use super::{
     Console, Pairs,
     access::Visitor,
     confirmation,
+    filters::time_field,
     format::count,
     guard::check_form,
     page::{Page, Problem, Section},
@@ -42,12 +43,10 @@ pub(super) async fn preview(
     let (rows, messages) = (rows_of(&console, asked.table, &found.sample).await?, count(found.matched, "message"));
     let has_endpoints = console.parts.relay.destinations.iter().any(|it| it.endpoints().is_some());
     let content = html! {
-        h1 {
-            @if let Some(done) = value(&pairs, "done").and_then(|done| done.parse().ok()) { (count(done, "message")) " cancelled" }
-            @else if !has_filter { "Cancel waiting messages" }
-            @else if found.matched == 0 { "No waiting message matches" }
-            @else { "Cancel " (messages) "?" }
-        }
+        @if let Some(done) = value(&pairs, "done").and_then(|done| done.parse().ok()) { (confirmation::heading(done, "cancelled", &pairs)) }
+        @else if !has_filter { h1 { "Cancel waiting messages" } }
+        @else if found.matched == 0 { h1 { "No waiting message matches" } }
+        @else { h1 { "Cancel " (messages) "?" } }
         (confirmation::notes(PATH, &pairs))
         @if not_stopped != NotStopped::default() {
             ul.consequences { @for warning in not_stopped.warnings() { li.warning { (warning) } } }
@@ -96,7 +95,7 @@ fn filters(table: Scope, pairs: &Pairs) -> Markup {
                 label { (title) input type="text" name=(name) value=[value(pairs, name)]; }
             }
             @for (name, title) in [("createdAfter", "Created after (UTC)"), ("createdBefore", "Created before (UTC)")] {
-                label { (title) input type="datetime-local" step="1" name=(name) value=[value(pairs, name)]; }
+                label { (title) input type="datetime-local" step="1" name=(name) value=[value(pairs, name).and_then(time_field)]; }
             }
             button type="submit" { "Show" }
         }

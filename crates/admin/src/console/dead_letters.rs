@@ -16,6 +16,7 @@ use super::{
     access::Visitor,
     endpoints::Names,
     format::{clock, count, number, short, when},
+    messages::list_path,
     page::{Page, Problem, Section, reason},
 };
 use crate::replay::{self, GROUPS_MAX, Group, Groups, Request};
@@ -88,11 +89,11 @@ fn table(visitor: &Visitor, table: Scope, found: &Groups, asked: &Asked, names: 
                     }
                 }
                 @if !found.totals.is_empty() { (totals(visitor, table, found)) }
-                @for group in &failed { (card(visitor, table, group, names)) }
+                @for group in &failed { (card(visitor, table, group, found.has_more, names)) }
                 @if !stopped.is_empty() {
                     h2 { @if table == Scope::Outbox { "Cancelled or expired" } @else { "Received and cancelled, or doubtful repeats" } " " (sum(&stopped, found)) }
                     p.muted { "These were stopped, and have not failed. They are sent again only if you choose their group." }
-                    @for group in &stopped { (card(visitor, table, group, names)) }
+                    @for group in &stopped { (card(visitor, table, group, found.has_more, names)) }
                 }
                 @if found.others() > 0 {
                     p.muted.note { (count(found.others(), "message")) " more in smaller groups. They appear when these are gone." }
@@ -138,7 +139,7 @@ fn totals(visitor: &Visitor, table: Scope, found: &Groups) -> Markup {
     }
 }
 
-fn card(visitor: &Visitor, table: Scope, group: &Group, names: &Names) -> Markup {
+fn card(visitor: &Visitor, table: Scope, group: &Group, has_more: bool, names: &Names) -> Markup {
     let (endpoints, others) = group.main_endpoints();
     let to = group.to.as_deref().or((table == Scope::Outbox).then_some(replay::NO_DESTINATION));
     let link = |verb: &str| link(verb, table, to, Some(group));
@@ -146,9 +147,16 @@ fn card(visitor: &Visitor, table: Scope, group: &Group, names: &Names) -> Markup
         article.group {
             header {
                 h3 { @match &group.to { Some(to) => (short(to, 80)), None => "No destination" } }
-                span.count.stopped[group.is_stopped] { (number(group.rows)) }
+                span.count.stopped[group.is_stopped] { (number(group.rows)) @if has_more { "+" } }
             }
             p.why { (reason(&short(&group.example, EXAMPLE_MAX))) }
+            @if !group.other_examples.is_empty() {
+                p.muted {
+                    "Their errors differ in numbers, ids or addresses. To act on one kind, search for it among "
+                    a href=(list_path("dead", to.filter(|_| table == Scope::Outbox).map(|to| ("destination", to)))) { "these messages" } ". Others are:"
+                }
+                @for other in &group.other_examples { p.why { (reason(&short(other, EXAMPLE_MAX))) } }
+            }
             @if !endpoints.is_empty() {
                 p.actions {
                     @for (id, rows) in endpoints { span { (names.link(to.unwrap_or_default(), id)) span.kind { (number(rows)) } } }

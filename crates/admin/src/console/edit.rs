@@ -1,4 +1,4 @@
-//! Corrects a dead letter, or cancels a scheduled message, both by [`crate::replay`].
+//! Corrects a dead letter or a message that is being retried, by [`crate::replay`].
 
 use std::sync::Arc;
 
@@ -9,20 +9,28 @@ use axum::{
     response::{Html, IntoResponse, Redirect, Response},
 };
 use maud::html;
-use queuebox_core::{Uuid, message::Format, ports::Scope};
+use queuebox_core::{
+    Uuid,
+    message::Format,
+    ports::{Scope, history::HistoryRow},
+};
 use serde::Deserialize;
 
 use super::{
     Console,
     access::Visitor,
-    format::{clock, count, short, when},
+    confirmation,
+    format::{count, short},
     guard::check_form,
+    list,
     page::{Page, Problem, Section, message_path, name, reason},
 };
-use crate::replay::{self, Caller, Correction, Entry, RequestError};
+use crate::replay::{self, Caller, Correction, Entry, Identity, Listed, RequestError};
 
 /// Bytes of a payload that the form shows.
 const PAYLOAD_MAX: usize = 1 << 20;
+/// A form lists this many copies, and compares their payloads.
+const COPIES_SHOWN: usize = 20;
 /// A form encodes a byte as up to three, and a line break as six.
 pub(super) const FORM_BYTES_MAX: usize = 8 * PAYLOAD_MAX;
 
@@ -35,6 +43,8 @@ pub(super) type Message = Path<(String, String)>;
 pub(super) struct Fields {
     pub(super) token: Option<String>,
     pub(super) confirm: String,
+    #[serde(rename = "once")]
+    _once: String,
     payload: String,
     headers: String,
 }
@@ -47,7 +57,50 @@ pub(super) async fn find(console: &Console, (table, id): &(String, String)) -> R
     };
     let id = Uuid::parse_str(id).map_err(|_| Problem::invalid("That is not the id of a message."))?;
     let entry = replay::show_up_to(console.parts.history.as_ref(), table, id, replay::SMALL_PAYLOAD_MAX).await?;
-    Ok((table, entry.ok_or_else(|| Problem::not_found(format!("There is no message {id}.")))?))
+    Ok((table, entry.ok_or_else(|| Problem::gone(console, table, id))?))
+}
+
+/// What a correction of one message would change.
+struct Target {
+    table: Scope,
+    message: HistoryRow,
+    /// The message itself, or some of its copies.
+    rows: Vec<HistoryRow>,
+    /// The number of its other copies.
+    unchanged: usize,
+    /// The content of the first of `rows`.
+    first: Entry,
+    /// Earlier corrections have changed only some of `rows`.
+    has_several_payloads: bool,
+}
+
+impl Target {
+    async fn read(console: &Console, message: &(String, String)) -> Result<Self, Problem> {
+        let (table, entry) = find(console, message).await?;
+        let (history, message) = (console.parts.history.as_ref(), entry.entry.row.clone());
+        let copies = replay::copies(history, table, message.id).await?;
+        let (all, rows) = (copies.len(), replay::correctable(copies));
+        let (mut first, mut has_several_payloads) = (None::<Entry>, false);
+        for row in rows.iter().take(COPIES_SHOWN) {
+            let Some(copy) = replay::show_up_to(history, table, row.id, replay::SMALL_PAYLOAD_MAX).await? else {
+                continue;
+            };
+            has_several_payloads |= first.as_ref().is_some_and(|first| first.entry.payload != copy.entry.payload);
+            first.get_or_insert(copy);
+        }
+        Ok(Self {
+            table,
+            message,
+            unchanged: all - rows.len(),
+            rows,
+            first: first.unwrap_or(entry),
+            has_several_payloads,
+        })
+    }
+
+    fn listed(&self) -> Listed {
+        Listed::of(Identity::Id, &self.rows)
+    }
 }
 
 /// `GET /console/messages/{table}/{id}/correct`.
@@ -56,10 +109,9 @@ pub(super) async fn correction_form(
     Extension(visitor): Extension<Visitor>,
     Path(message): Message,
 ) -> Result<Html<String>, Problem> {
-    let (table, entry) = find(&console, &message).await?;
-    let fields =
-        Fields { payload: shown_payload(&console, &entry).unwrap_or_default().to_owned(), ..Fields::default() };
-    Ok(form(&console, &visitor, table, &entry, &fields, None))
+    let target = Target::read(&console, &message).await?;
+    let payload = shown_payload(&console, &target.first).unwrap_or_default().to_owned();
+    Ok(form(&console, &visitor, &target, &Fields { payload, ..Fields::default() }, None).await)
 }
 
 /// Exactly as stored, so that nothing but the user's edits changes it.
@@ -69,20 +121,30 @@ fn shown_payload<'a>(console: &Console, entry: &'a Entry) -> Option<&'a str> {
     (console.shows_payloads() && is_json && payload.len() <= PAYLOAD_MAX).then_some(payload)
 }
 
-fn form(
+async fn form(
     console: &Console,
     visitor: &Visitor,
-    table: Scope,
-    entry: &Entry,
+    target: &Target,
     fields: &Fields,
     error: Option<&str>,
 ) -> Html<String> {
-    let row = &entry.entry.row;
+    let Target { table, message: row, first: entry, .. } = target;
+    let (table, shown) = (*table, &target.rows[..target.rows.len().min(COPIES_SHOWN)]);
     let content = html! {
         h1 { "Correct " (short(name(row), 120)) }
-        @if let Some(why) = &row.last_error { p.why { (reason(why)) } }
+        @if shown.iter().any(|it| it.id != row.id) {
+            p {
+                "This changes " (count(target.rows.len() as u64, "message")) " of those that were made for its destinations."
+                @if target.unchanged > 0 { " The other " (target.unchanged) " stay as they are. To correct one of those, open its own page." }
+            }
+            (list::messages(console, &Vec::from_iter(shown.iter().map(|it| (table, it)))).await)
+        } @else if let Some(why) = &row.last_error { p.why { (reason(why)) } }
+        @if target.has_several_payloads {
+            p.error { "Their payloads differ. This is that of the first, and it replaces all of them. To keep them apart, correct each on its own page." }
+        }
         form.correction method="post" {
             input type="hidden" name="token" value=(visitor.form_token);
+            (confirmation::field(&target.listed()))
             @if let Some(error) = error { p.error role="alert" { (error) } }
             label {
                 @if shown_payload(console, entry).is_some() { "Payload (JSON)" }
@@ -93,7 +155,10 @@ fn form(
                 "Headers (a JSON object that replaces all of them). Leave this empty to keep them."
                 textarea name="headers" rows="2" spellcheck="false" { (fields.headers) }
             }
-            p.muted { "The message keeps its id. What you replace cannot be brought back." }
+            p.muted {
+                @if replay::is_refused_webhook(row) { "The webhook passes its Source again, and gets a new id." } @else { "The message keeps its id." }
+                " What you replace cannot be brought back."
+            }
             div.actions {
                 button.primary type="submit" { "Save and send again" }
                 a href=(message_path(table, row.id)) { "Back to the message" }
@@ -111,63 +176,28 @@ pub(super) async fn correct(
     Form(fields): Form<Fields>,
 ) -> Result<Response, Problem> {
     check_form(&visitor, fields.token.as_deref())?;
-    let (table, entry) = find(&console, &message).await?;
+    let target = Target::read(&console, &message).await?;
+    let again = async |status: StatusCode, error: &str| {
+        Ok((status, form(&console, &visitor, &target, &fields, Some(error)).await).into_response())
+    };
+    if !target.rows.is_empty() && Listed::parse(&fields.confirm).is_some_and(|shown| shown != target.listed()) {
+        return again(
+            StatusCode::CONFLICT,
+            "Nothing was saved, because this would change other copies now. Check them, and save again.",
+        )
+        .await;
+    }
     let given = |text: &str| (!text.trim().is_empty()).then(|| text.trim().replace("\r\n", "\n"));
     let correction = Correction { payload: given(&fields.payload), headers: given(&fields.headers) };
-    let (parts, id, caller) = (&console.parts, entry.entry.row.id, Caller(visitor.name.clone()));
-    match replay::correct(parts.history.as_ref(), &parts.relay, &parts.webhooks, table, id, &correction, &caller).await
-    {
+    let (parts, Target { table, message, .. }, caller) = (&console.parts, &target, Caller(visitor.name.clone()));
+    let database = (parts.history.as_ref(), parts.pauses.as_ref());
+    match replay::correct(database, &parts.relay, &parts.webhooks, *table, message.id, &correction, &caller).await {
         // Its dead letter is gone, and the message has another id.
-        Ok(_) if replay::is_refused_webhook(&entry.entry.row) => Ok(Redirect::to("/console/messages").into_response()),
-        Ok(_) => Ok(Redirect::to(&message_path(table, id)).into_response()),
-        Err(RequestError::Invalid(error)) => {
-            Ok((StatusCode::BAD_REQUEST, form(&console, &visitor, table, &entry, &fields, Some(&error)))
-                .into_response())
+        Ok(_) if replay::is_refused_webhook(message) => Ok(Redirect::to("/console/messages").into_response()),
+        Ok(_) => Ok(Redirect::to(&message_path(*table, message.id)).into_response()),
+        Err(RequestError::Invalid(error) | RequestError::WrongState(error)) => {
+            again(StatusCode::BAD_REQUEST, &error).await
         }
         Err(error) => Err(error.into()),
     }
-}
-
-/// `GET /console/messages/outbox/{id}/cancel`.
-pub(super) async fn confirm_cancel(
-    State(console): Shared,
-    Extension(visitor): Extension<Visitor>,
-    Path(message): Message,
-) -> Result<Html<String>, Problem> {
-    let (table, entry) = find(&console, &message).await?;
-    let row = &entry.entry.row;
-    let content = html! {
-        h1 { "Cancel " (short(name(row), 120)) "?" }
-        ul.consequences {
-            li { "It is scheduled for " (clock(row.scheduled_at_us)) " UTC, " (when(row.scheduled_at_us)) "." }
-            @if let (Some(_), Some(to)) = (row.parent_id, &row.destination) { li { "This cancels only its copy for " (to) "." } }
-            li { "It is deleted, and cannot be brought back." }
-        }
-        form.confirm method="post" {
-            input type="hidden" name="token" value=(visitor.form_token);
-            button.danger type="submit" { "Cancel the message" }
-            a href=(message_path(table, row.id)) { "Keep it" }
-        }
-    };
-    Ok(Page::new("Cancel a message", Section::Messages, content).show(&console, &visitor))
-}
-
-/// `POST /console/messages/outbox/{id}/cancel`.
-pub(super) async fn cancel(
-    State(console): Shared,
-    Extension(visitor): Extension<Visitor>,
-    Path(message): Message,
-    Form(fields): Form<Fields>,
-) -> Result<Html<String>, Problem> {
-    check_form(&visitor, fields.token.as_deref())?;
-    let (Scope::Outbox, entry) = find(&console, &message).await? else {
-        return Err(Problem::invalid("Only messages of the outbox can be cancelled."));
-    };
-    let done =
-        replay::cancel(console.parts.history.as_ref(), entry.entry.row.id, &Caller(visitor.name.clone())).await?;
-    let content = html! {
-        h1 { (count(done.cancelled, "message")) " cancelled" }
-        p { a href="/console/messages?state=waiting" { "Back to the waiting messages" } }
-    };
-    Ok(Page::new("Cancel a message", Section::Messages, content).show(&console, &visitor))
 }

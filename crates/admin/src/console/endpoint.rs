@@ -18,7 +18,7 @@ use queuebox_core::{
     Uuid,
     ports::{
         Scope,
-        endpoints::{By, LogPage, Recipient},
+        endpoints::{By, LogPage, LogRows, Recipient},
         history::HistoryRow,
     },
     redact::redact,
@@ -89,7 +89,7 @@ impl Attempt {
 struct Log {
     rows: Vec<HistoryRow>,
     attempts: HashMap<Uuid, String>,
-    /// The last attempt of the newest copies that had any.
+    /// The last attempt of the newest copies, and of those that are retried.
     last: Option<Attempt>,
 }
 
@@ -102,9 +102,11 @@ async fn read_log(console: &Console, endpoint: &Summary, before: Option<i64>) ->
     let (mut attempts, mut tried) = (HashMap::new(), Vec::new());
     for name in names {
         let destination = &Recipient::new(name, Some(&endpoint.id)).column();
-        let page = LogPage { destination, before, only_tried: false, limit: SHOWN };
+        let page = LogPage { destination, before, rows: LogRows::All, limit: SHOWN };
         attempts.extend(tables.deliveries(page).await?);
-        tried.extend(tables.deliveries(LogPage { before: None, only_tried: true, ..page }).await?);
+        for rows in [LogRows::Tried, LogRows::Retrying] {
+            tried.extend(tables.deliveries(LogPage { before: None, rows, ..page }).await?);
+        }
     }
     if !console.shows_payloads() {
         let logs = attempts.values_mut().chain(tried.iter_mut().map(|(_, log)| log));
@@ -192,6 +194,7 @@ fn actions(visitor: &Visitor, endpoint: &Summary) -> Markup {
                 }
                 a.button href={ "/console/dead-letters/replay?" (filter) } { "Send what it missed…" }
             }
+            a href={ "/console/messages?state=retrying&" (filter) } { "Its retries" }
             a href={ "/console/messages?state=dead&" (filter) } { "Its dead letters" }
             a href={ "/console/live?" (filter) } { "Watch it live" }
         }

@@ -49,6 +49,10 @@ impl Names {
         Self(all)
     }
 
+    pub fn disabled(&self) -> impl Iterator<Item = &Summary> {
+        self.0.iter().filter(|it| it.disabled_for().is_some())
+    }
+
     /// `acme, endpoint 42`.
     pub fn link(&self, destination: &str, id: &str) -> Markup {
         let row = self.0.iter().find(|it| it.destination == destination && it.id == id).and_then(|it| it.row.as_ref());

@@ -1,6 +1,6 @@
 //! One message: where it came from, where it goes, and what happens next.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use axum::{
     Extension,
@@ -15,6 +15,7 @@ use queuebox_core::{
     ports::{Scope, history::HistoryRow},
 };
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{
     Console,
@@ -25,7 +26,10 @@ use super::{
 };
 use crate::{
     causes,
-    explain::{self, Diagnosis, Explainer, inbox_id},
+    explain::{
+        self, Diagnosis, Explainer,
+        follow::{Origin, is_forwarded},
+    },
     replay::{self, Entry},
 };
 
@@ -35,6 +39,8 @@ const PAYLOAD_SHOWN: usize = 100_000;
 const INDENTED_MAX: usize = 256 << 10;
 /// The most rows whose wait a page explains. Each further copy has that on its own page.
 const EXPLAINED_MAX: usize = 20;
+/// A page whose path takes longer to find is not shown again by itself.
+const SLOW: Duration = Duration::from_secs(1);
 
 /// The diagnoses of the rows that are not delivered, by their ids.
 type Diagnoses = HashMap<Uuid, Diagnosis>;
@@ -44,8 +50,6 @@ struct Journey {
     received: Option<Entry>,
     /// The outbox row that the application or the forward wrote; a parent with its children.
     sent: Vec<Entry>,
-    /// The message was forwarded, and its outbox row may be among those that were not read.
-    is_cut: bool,
 }
 
 /// `GET /console/messages/{table}/{id}`.
@@ -61,13 +65,10 @@ pub(super) async fn show(
     };
     let id = Uuid::parse_str(&id).map_err(|_| Problem::invalid("That is not the id of a message."))?;
     let history = console.parts.history.as_ref();
-    let Some(entry) = replay::show(history, table, id).await? else {
-        return Err(Problem::not_found(format!(
-            "There is no message {id} in the {}. Retention may have deleted it.",
-            table.as_str()
-        )));
-    };
+    let entry = replay::show(history, table, id).await?.ok_or_else(|| Problem::gone(&console, table, id))?;
+    let began = Instant::now();
     let journey = follow(&console, table, &entry).await?;
+    let is_live = began.elapsed() < SLOW;
     let diagnoses = diagnose(&console, &journey, id).await?;
     let row = &entry.entry.row;
     let name = name(row);
@@ -87,11 +88,7 @@ pub(super) async fn show(
         }
         (facts(table, row, entry.entry.trace_parent.as_deref()))
         @if visitor.may_change() {
-            (super::repair::of_message(&visitor, table, row))
-            (super::retrying::actions(&visitor, table, &entry))
-            @if entry.children.iter().map(|child| &child.0).chain([row]).any(crate::replay::is_scheduled) {
-                div.actions { a.button href={ (message_path(table, id)) "/cancel" } { "Cancel…" } }
-            }
+            (actions(&visitor, table, &entry, &journey))
         }
         section {
             h2 { "Path" }
@@ -99,40 +96,75 @@ pub(super) async fn show(
                 @if let Some(received) = &journey.received { (received_step(received, row.id, &diagnoses)) }
                 @for sent in &journey.sent { (outbox_steps(&console, sent, row.id, &diagnoses, &names)) }
             }
-            @if journey.is_cut {
+            @if is_forwarded(row) && journey.sent.is_empty() {
                 p.muted.note {
-                    "Its way through the outbox is not shown, because this page reads only a part of that table."
-                    @if let Some(key) = row.key.as_deref().filter(|key| !key.is_empty()) {
-                        " " a href={ "/console/messages?by=key&q=" (super::encoded(key)) } { "Search all messages for its key" }
-                    }
+                    "The outbox no longer has this message. "
+                    @if console.keeps_sent() { "Retention has deleted it, or a user has discarded it." }
+                    @else { "It was deleted on delivery, or a user has discarded it." }
                 }
             }
         }
         @for sent in journey.sent.iter().filter(|sent| sent.entry.row.id != id) { (super::attempts::section(&console, "Failed attempts in the outbox", sent)) }
         (super::attempts::section(&console, "Failed attempts", &entry))
-        (payload(&console, &entry))
+        (corrected_copies(&console, &entry).await?)
+        (payload(&console, "Payload", &entry))
         (headers(&entry))
         @if visitor.may_change() { (super::erase::link(row)) }
     };
-    Ok(Page::new(&short(name, 60), Section::Messages, content).live().show(&console, &visitor))
+    Ok(Page { is_live, ..Page::new(&short(name, 60), Section::Messages, content) }.show(&console, &visitor))
+}
+
+/// A forwarded message has the actions of its row in the outbox, so that its receiver sees the same id again.
+fn actions(visitor: &Visitor, table: Scope, entry: &Entry, journey: &Journey) -> Markup {
+    let (table, entry) = match journey.sent.first() {
+        Some(sent) if table == Scope::Inbox => (Scope::Outbox, sent),
+        _ => (table, entry),
+    };
+    let row = &entry.entry.row;
+    html! {
+        (super::repair::of_message(visitor, table, row))
+        (super::retrying::actions(visitor, table, entry))
+        @if entry.children.iter().map(|child| &child.0).chain([row]).any(replay::is_scheduled) {
+            div.actions { a.button href={ "/console/cancel?ids=" (row.id) } { "Cancel…" } }
+        }
+    }
+}
+
+/// The payloads of those copies of a message that a correction has changed.
+async fn corrected_copies(console: &Console, original: &Entry) -> Result<Markup, Problem> {
+    let mut copies =
+        Vec::from_iter(original.children.iter().map(|child| &child.0).filter(|_| console.shows_payloads()));
+    copies.sort_by_key(|row| (row.state == MessageState::Sent, row.attempt == 0));
+    let mut sections = Vec::new();
+    for row in copies.into_iter().take(EXPLAINED_MAX) {
+        let history = console.parts.history.as_ref();
+        let Some(copy) = replay::show_up_to(history, Scope::Outbox, row.id, replay::SMALL_PAYLOAD_MAX).await? else {
+            continue;
+        };
+        if copy.lack().is_none() && copy.entry.payload != original.entry.payload {
+            let to = row.destination.as_deref().unwrap_or_default();
+            sections.push(payload(console, &format!("Corrected payload for {to}"), &copy));
+        }
+    }
+    Ok(html! { @for section in sections { (section) } })
 }
 
 async fn follow(console: &Console, table: Scope, entry: &Entry) -> Result<Journey, Problem> {
     let history = console.parts.history.as_ref();
     if table == Scope::Inbox {
-        let (sent, is_cut) = explain::forwarded(history, &entry.entry.row).await?;
-        return Ok(Journey { received: Some(entry.clone()), sent, is_cut });
+        let sent = explain::forwarded(history, &entry.entry.row).await?;
+        return Ok(Journey { received: Some(entry.clone()), sent });
     }
     let parent = match entry.entry.row.parent_id {
         Some(parent) => replay::outline(history, Scope::Outbox, parent).await?,
         None => None,
     };
     let sent = parent.unwrap_or_else(|| entry.clone());
-    let received = match inbox_id(&sent.entry) {
-        Some(id) => replay::outline(history, Scope::Inbox, id).await?,
+    let received = match Origin::of(&sent.entry) {
+        Some(origin) => replay::outline(history, Scope::Inbox, origin.id).await?,
         None => None,
     };
-    Ok(Journey { received, sent: vec![sent], is_cut: false })
+    Ok(Journey { received, sent: vec![sent] })
 }
 
 async fn diagnose(console: &Console, journey: &Journey, shown: Uuid) -> Result<Diagnoses, Problem> {
@@ -250,11 +282,11 @@ fn step_class(row: &HistoryRow, routes: &[Route]) -> &'static str {
     }
 }
 
-fn payload(console: &Console, entry: &Entry) -> Markup {
+fn payload(console: &Console, title: &str, entry: &Entry) -> Markup {
     let text = &entry.entry.payload;
     html! {
         section {
-            h2 { "Payload" }
+            h2 { (title) }
             @if entry.entry.row.is_erased() { p.muted { "Erased." } }
             @else if !console.shows_payloads() { p.muted { "Hidden by " code { "admin.showPayloads" } "." } }
             @else if let Some(bytes) = entry.entry.omitted.payload_bytes { (omitted(&entry.entry.row, bytes)) }

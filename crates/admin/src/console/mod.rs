@@ -15,7 +15,7 @@
 //! - Every rule is that of the admin API and the command line: pages only show what `causes`, `replay` and `tail` say.
 //! - A form that confirms a preview takes only the messages that the preview has shown, on whichever worker it arrives.
 //! - A page costs the same whatever the size of the tables, unless the user asks for a key or for all messages.
-//! - A page that has not read all rows says so, and never says that there are none.
+//! - A page that has not read all rows says so, never says that there are none, and offers to read them all.
 //! - Pages read without JavaScript; nothing is loaded from elsewhere, and no text of a message is ever markup.
 
 mod access;
@@ -23,6 +23,7 @@ mod attempts;
 mod binary;
 mod cancel;
 mod confirmation;
+mod consequences;
 mod dead_letters;
 mod deliveries;
 mod edit;
@@ -42,6 +43,7 @@ mod login;
 mod lookup;
 mod message;
 mod messages;
+mod once;
 mod overview;
 mod page;
 mod pause;
@@ -98,6 +100,11 @@ impl Console {
         Audience::with_login(&self.parts.relay)
     }
 
+    /// Whether delivered messages stay in the outbox.
+    fn keeps_sent(&self) -> bool {
+        self.parts.relay.outbox.on_sent != queuebox_core::settings::OnSent::Delete
+    }
+
     fn shows_payloads(&self) -> bool {
         self.audience().sees_payloads()
     }
@@ -105,6 +112,12 @@ impl Console {
 
 /// Fields of a form or a query.
 type Pairs = Vec<(String, String)>;
+
+/// Removes the blanks around pasted values, and the fields that are empty then.
+fn filled(pairs: &Pairs) -> Pairs {
+    let trimmed = pairs.iter().map(|(name, value)| (name.clone(), value.trim().to_owned()));
+    trimmed.filter(|(_, value)| !value.is_empty()).collect()
+}
 
 fn encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
@@ -126,23 +139,25 @@ pub(crate) fn router(
     let turns = middleware::from_fn_with_state(budget, in_turn);
     let access = parts.console.clone();
     let console = Arc::new(Console { parts, stored, database, access });
-    let changes = Router::new()
+    let confirmed = Router::new()
+        .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act))
+        .route("/console/ticked", get(ticked::preview).post(ticked::act))
+        .route("/console/cancel", get(cancel::preview).post(cancel::act))
+        .route("/console/erase", get(erase::preview).post(erase::act))
+        .route_layer(turns.clone())
+        .route("/console/messages/{table}/{id}/give-up", get(retrying::confirm).post(retrying::give_up))
+        .route_layer(middleware::from_fn_with_state(once::Confirmations::default(), once::only_once));
+    let changes = confirmed
         .route(
             "/console/messages/{table}/{id}/correct",
             get(edit::correction_form)
                 .post(edit::correct)
                 .layer(axum::extract::DefaultBodyLimit::max(edit::FORM_BYTES_MAX)),
         )
-        .route("/console/messages/{table}/{id}/cancel", get(edit::confirm_cancel).post(edit::cancel))
         .route("/console/messages/{table}/{id}/try-now", post(retrying::try_now))
-        .route("/console/messages/{table}/{id}/give-up", get(retrying::confirm).post(retrying::give_up))
-        .route("/console/dead-letters/{verb}", get(repair::preview).post(repair::act).route_layer(turns.clone()))
         .route("/console/dead-letters/{verb}/done", get(repair::result))
         .route("/console/destinations/{name}/{verb}", post(pause::act))
-        .route("/console/ticked", get(ticked::preview).post(ticked::act).route_layer(turns.clone()))
         .route("/console/endpoint", post(endpoint::try_now))
-        .route("/console/cancel", get(cancel::preview).post(cancel::act).route_layer(turns.clone()))
-        .route("/console/erase", get(erase::preview).post(erase::act).route_layer(turns.clone()))
         .route_layer(middleware::from_fn(guard::for_admins));
     let pages = changes
         .route(HOME, get(overview::show))
@@ -159,7 +174,7 @@ pub(crate) fn router(
         .layer(middleware::from_fn_with_state(console.clone(), guard::guard));
     pages
         .merge(files())
-        .route("/console/login", post(login::log_in))
+        .route("/console/login", get(|| async { Redirect::to(HOME) }).post(login::log_in))
         .route("/", get(|| async { Redirect::temporary(HOME) }))
         .layer(axum::extract::DefaultBodyLimit::max(FORM_BYTES_MAX))
         .layer(middleware::map_response(protect))

@@ -21,14 +21,17 @@ use serde_json::{Map, Value, json};
 use super::{
     Console, Pairs,
     access::Visitor,
-    confirmation, export,
+    confirmation,
+    consequences::{self, id_after_replay},
+    export,
+    filters::{self, time_field},
     format::{count, number},
     guard::check_form,
     list::messages,
-    page::{Page, Problem, Section, message_path, prose},
+    page::{Page, Problem, Section, message_path},
 };
 use crate::{
-    admin, causes,
+    admin,
     replay::{self, Caller, DryRun, Identity, Listed, Outcome, Request, RequestError, Verb},
 };
 
@@ -60,9 +63,11 @@ impl Asked {
             Some(_) => return Err(Problem::not_found("There is no such table.")),
         };
         let is_own = |name: &str| {
-            ["table", "token", "sample", "done"].contains(&name) || confirmation::RESULT_NAMES.contains(&name)
+            ["table", "token", "sample", "done", super::once::FIELD].contains(&name)
+                || confirmation::RESULT_NAMES.contains(&name)
         };
-        let given = pairs.iter().filter(|(name, value)| !is_own(name) && !value.is_empty());
+        let pairs = super::filled(pairs);
+        let given = pairs.iter().filter(|(name, _)| !is_own(name));
         let fields = given.map(|(name, value)| {
             (name.clone(), if name.starts_with("created") { in_utc(value) } else { value.clone() })
         });
@@ -133,20 +138,21 @@ pub(super) async fn preview(
     Query(pairs): Query<Pairs>,
 ) -> Result<Html<String>, Problem> {
     let asked = Asked::parse(&verb, &pairs)?;
-    let outcome = asked.preview(&console, &visitor).await?;
-    let found = outcome.dry_run.unwrap_or_default();
+    let mut outcome = asked.preview(&console, &visitor).await?;
+    let found = outcome.dry_run.take().unwrap_or_default();
     let rows = rows_of(&console, asked.table, &found.sample).await?;
     let messages = count(found.matched, "message");
     let is_discard = asked.verb == Verb::Discard;
     let title = match (found.matched, is_discard) {
         (0, _) => "No such messages".to_owned(),
+        (_, false) if !asked.text("to").is_empty() => format!("Send {messages} to {}?", asked.text("to")),
         (_, false) => format!("Send {messages} again?"),
         (_, true) => format!("Discard {messages}?"),
     };
     let content = html! {
         h1 { (title) }
         @if found.matched > 0 {
-            (consequences(&console, &asked, &found).await)
+            (list_consequences(&console, &asked, &found).await)
             form.confirm method="post" action={ "/console/dead-letters/" (verb) } {
                 input type="hidden" name="token" value=(visitor.form_token);
                 @for (name, value) in pairs.iter().filter(|(name, _)| name != "token" && name != "sample") { input type="hidden" name=(name) value=(value); }
@@ -158,24 +164,8 @@ pub(super) async fn preview(
                 a href="/console/dead-letters" { "Cancel" }
             }
         }
-        @if outcome.left_rejected > 0 {
-            p.note {
-                (count(outcome.left_rejected, "message")) " more have a body that was never accepted. They would go out as they were received: "
-                a href={ "?" (super::query(&pairs)) "&includeRejected=true" } { "include them" } "."
-            }
-        }
-        @if outcome.maybe_saved > 0 {
-            p.note { "This skips " (count(outcome.maybe_saved, "message")) " whose handler may have saved its writes. Check each, and send it from its own page." }
-        }
-        @if outcome.skipped > 0 {
-            p.note { "This skips " (count(outcome.skipped, if asked.table == Scope::Outbox { "cancelled or expired message" } else { "cancelled or doubtful message" })) ". To send those, choose their group among the dead letters." }
-        }
-        @if let Some(held_keys) = &outcome.held_keys {
-            p.note { (held_keys.describe()) " To free a key, discard its expired messages, or send them late." }
-        }
-        @if outcome.without_route > 0 {
-            p.note { "This skips " (count(outcome.without_route, "message")) " whose route does not lead to this destination." }
-        }
+        (consequences::left(asked.table, &outcome, &pairs))
+        @if found.matched == 0 { (ways_out(&asked, &pairs)) }
         (narrow(&asked, &pairs))
         @if !rows.is_empty() {
             section {
@@ -187,18 +177,38 @@ pub(super) async fn preview(
     Ok(Page::new("Dead letters", Section::DeadLetters, content).show(&console, &visitor))
 }
 
-async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Markup {
-    let (_, causes) = causes::now(&console.parts, &console.database, console.audience()).await;
-    let component = format!("destination.{}", asked.text("destination"));
-    let cause = causes.iter().find(|cause| cause.components.contains(&component));
+/// Leads from a preview without messages to those that the user may have meant.
+fn ways_out(asked: &Asked, pairs: &Pairs) -> Markup {
+    let in_list = |(name, value): &(String, String)| {
+        let name = if name == "aggregateId" { "key" } else { name };
+        filters::NAMES.contains(&name).then(|| (name.to_owned(), value.clone()))
+    };
+    let list = format!("/console/messages?{}", super::query(&pairs.iter().filter_map(in_list).collect()));
+    let (destination, endpoint) = (asked.text("destination"), asked.text("endpoint"));
+    html! {
+        p { "Messages that still wait or are being retried are no dead letters. QueueBox sends those by itself." }
+        div.actions {
+            @if !destination.is_empty() && !endpoint.is_empty() {
+                a.button href=(super::endpoints::path(destination, endpoint)) { "Go to the endpoint, to try them now" }
+            }
+            a href=(list) { "List the messages in any state" }
+            a href="/console/dead-letters" { "Back to the dead letters" }
+        }
+    }
+}
+
+async fn list_consequences(console: &Console, asked: &Asked, found: &DryRun) -> Markup {
+    let target = if asked.text("to").is_empty() { asked.text("destination") } else { asked.text("to") };
     html! {
         ul.consequences {
+            (consequences::of_some(console, asked.verb, &found.effects).await)
             @if asked.verb == Verb::Discard {
                 li { "They are deleted, and cannot be brought back." }
                 (export::advice(console))
                 @if asked.table == Scope::Inbox { li { "A sender that repeats one of them is not recognized any more." } }
+                @if asked.table == Scope::Inbox && found.keys > 0 { li { "If later messages of their aggregates wait for them, those go on." } }
             } @else {
-                @if let Some(cause) = cause { li.warning { "The cause is still there. " (prose(&cause.message())) "." } }
+                (consequences::of_outage(console, target).await)
                 li { "Each starts again with all of its attempts." }
                 li { (id_after_replay(asked.table)) }
                 @if asked.table == Scope::Inbox { li { "A refused webhook passes its Source again instead, and gets a new id." } }
@@ -209,26 +219,16 @@ async fn consequences(console: &Console, asked: &Asked, found: &DryRun) -> Marku
     }
 }
 
-/// Says whether the other side can recognize a replayed message as a repeat.
-pub(super) fn id_after_replay(table: Scope) -> &'static str {
-    match table {
-        Scope::Outbox => "Receivers get a message of the outbox under the same id. A scheduled one waits for its time.",
-        Scope::Inbox => {
-            "Handlers get a received message under the same id. Receivers get a forwarded one under a new id."
-        }
-    }
-}
-
 /// A smaller choice of the same messages.
 fn narrow(asked: &Asked, pairs: &Pairs) -> Markup {
-    let shown = ["createdAfter", "createdBefore", "key"];
     let key = if asked.table == Scope::Outbox { "key" } else { "aggregateId" };
-    let time = |name: &str| asked.text(name).get(..19).unwrap_or_default().to_owned();
+    let shown = ["createdAfter", "createdBefore", key];
+    let time = |name: &str| time_field(asked.text(name)).unwrap_or_default();
     html! {
         details.narrow open[shown.iter().any(|name| !asked.text(name).is_empty())] {
             summary { "Only some of them" }
             form method="get" {
-                @for (name, value) in pairs.iter().filter(|(name, _)| !shown.contains(&name.as_str()) && name != key) { input type="hidden" name=(name) value=(value); }
+                @for (name, value) in pairs.iter().filter(|(name, _)| !shown.contains(&name.as_str())) { input type="hidden" name=(name) value=(value); }
                 label { "Created after (UTC)" input type="datetime-local" step="1" name="createdAfter" value=(time("createdAfter")); }
                 label { "Created before (UTC)" input type="datetime-local" step="1" name="createdBefore" value=(time("createdBefore")); }
                 label { @if asked.table == Scope::Outbox { "Key" } @else { "Aggregate" } input type="text" name=(key) value=(asked.text(key)); }
@@ -300,7 +300,7 @@ pub(super) async fn result(
         .collect();
     let rows = if verb == "discard" { Vec::new() } else { rows_of(&console, table, &ids).await? };
     let content = html! {
-        h1 { @if verb == "discard" { (count(done, "message")) " discarded" } @else { (count(done, "message")) " sent again" } }
+        (confirmation::heading(done, if verb == "discard" { "discarded" } else { "sent again" }, &pairs))
         (confirmation::notes(&format!("/console/dead-letters/{verb}"), &pairs))
         @if !rows.is_empty() { p.muted { "What becomes of the oldest " (rows.len()) ":" } (list(&console, table, &rows).await) }
         p { a href="/console/dead-letters" { "Back to the dead letters" } }

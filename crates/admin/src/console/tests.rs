@@ -146,7 +146,6 @@ async fn texts_of_messages_are_never_markup() {
         "/console/live?topic=%3Cscript%3E",
         &format!("/console/messages/outbox/{}", id(1)),
         &format!("/console/messages/outbox/{}/correct", id(1)),
-        &format!("/console/messages/outbox/{}/cancel", id(1)),
         &format!("/console/messages/inbox/{}", id(2)),
     ] {
         let (_, _, body) = get(&world, path).await;
@@ -232,8 +231,9 @@ async fn a_login_opens_a_session_without_the_secret() {
     assert!(send(&world, ask(session.clone()), "").await.2.contains("hidden.topic"));
 
     // Nobody makes it last longer, and a new secret ends it.
-    let (ends_at, seal) = session.split_once('=').unwrap().1.split_once('.').unwrap();
-    let later = format!("queuebox-session={}.{seal}", ends_at.parse::<i64>().unwrap() + 1);
+    let (name, value) = session.split_once('=').unwrap();
+    let (ends_at, seal) = value.split_once('.').unwrap();
+    let later = format!("{name}={}.{seal}", ends_at.parse::<i64>().unwrap() + 1);
     assert_eq!(send(&world, ask(later), "").await.0, StatusCode::UNAUTHORIZED);
     let mut rotated = closed();
     rotated.parts.console = ConsoleAccess::Login(Arc::new(|| vec![("another".to_owned(), Role::Admin)]));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::{
     Extension, Form,
     extract::{Query, State},
+    http::{HeaderMap, Uri, header},
     response::{Html, IntoResponse, Redirect, Response},
 };
 use maud::{Markup, html};
@@ -18,13 +19,14 @@ use super::{
     Console, Pairs,
     access::Visitor,
     confirmation,
+    consequences::{self, id_after_replay},
     format::count,
     guard::check_form,
     list::{self, Rows},
     page::{Page, Problem, Section},
-    repair::{Asked, id_after_replay, replayed_webhooks, rows_of, value},
+    repair::{Asked, replayed_webhooks, rows_of, value},
 };
-use crate::replay::{self, Caller, Decision, Identity, Listed, RequestError, Verb, is_unfinished};
+use crate::replay::{self, Caller, Decision, Effects, Identity, Listed, RequestError, Verb, is_unfinished};
 
 const PATH: &str = "/console/ticked";
 /// A list has fewer rows of each table.
@@ -106,6 +108,15 @@ fn action(pairs: &Pairs) -> Result<&'static Action, Problem> {
         .ok_or_else(|| Problem::invalid("There is no such action."))
 }
 
+/// The list on which the rows were ticked, with its tab and its filters.
+fn way_back(pairs: &Pairs, headers: &HeaderMap) -> String {
+    let referrer = || headers.get(header::REFERER)?.to_str().ok();
+    let uri = value(pairs, "back").or_else(referrer).and_then(|text| text.parse::<Uri>().ok());
+    let path = uri.as_ref().and_then(Uri::path_and_query).map(|it| it.as_str());
+    let is_list = |path: &&str| ["/console/messages", "/console/endpoint"].iter().any(|list| path.starts_with(list));
+    path.filter(is_list).unwrap_or("/console/messages").to_owned()
+}
+
 /// The ticked rows of a table.
 async fn read(console: &Console, pairs: &Pairs, table: Scope) -> Result<Vec<HistoryRow>, Problem> {
     let ids: Option<Vec<Uuid>> =
@@ -119,8 +130,10 @@ async fn read(console: &Console, pairs: &Pairs, table: Scope) -> Result<Vec<Hist
 pub(super) async fn preview(
     State(console): State<Arc<Console>>,
     Extension(visitor): Extension<Visitor>,
+    headers: HeaderMap,
     Query(pairs): Query<Pairs>,
 ) -> Result<Html<String>, Problem> {
+    let back = way_back(&pairs, &headers);
     let (action, done) = (action(&pairs)?, value(&pairs, "done").and_then(|done| done.parse::<u64>().ok()));
     let (outbox, inbox) = (read(&console, &pairs, Scope::Outbox).await?, read(&console, &pairs, Scope::Inbox).await?);
     let mut rows: Vec<_> =
@@ -130,12 +143,15 @@ pub(super) async fn preview(
     let skipped = ticked.saturating_sub(done.unwrap_or(rows.len() as u64));
     let command = format!("{} {}{}", action.words.0, count(rows.len() as u64, "message"), action.words.1);
     let is_harmful = matches!(action.verb, Some(Verb::Cancel | Verb::Discard));
+    let mut effects = Effects::default();
+    rows.iter().for_each(|(_, row)| effects.add(row, &console.parts.relay.routes));
     let content = html! {
-        @if let Some(done) = done { h1 { (count(done, "message")) " " (action.done) } }
+        @if let Some(done) = done { (confirmation::heading(done, action.done, &pairs)) }
         @else if rows.is_empty() { h1 { @if ticked == 0 { "No message is ticked" } @else { "None of them can be " (action.done) } } }
         @else {
             h1 { (command) "?" }
             ul.consequences {
+                @if let Some(verb @ (Verb::Replay | Verb::Discard)) = action.verb { (consequences::of_some(&console, verb, &effects).await) }
                 li { (action.consequence) }
                 @if action.verb == Some(Verb::Replay) {
                     @for table in [Scope::Outbox, Scope::Inbox] {
@@ -146,6 +162,7 @@ pub(super) async fn preview(
             form.confirm method="post" action=(PATH) {
                 input type="hidden" name="token" value=(visitor.form_token);
                 input type="hidden" name="verb" value=(action.name);
+                input type="hidden" name="back" value=(back);
                 @for (table, row) in &rows { input type="hidden" name=(table.as_str()) value=(row.id); }
                 @if let Some(verb) = action.verb { (confirmation::field(&Listed::of(Identity::of(verb), rows.iter().map(|(_, row)| *row)))) }
                 button.danger[is_harmful].primary[!is_harmful] type="submit" { (command) }
@@ -154,7 +171,7 @@ pub(super) async fn preview(
         @if skipped > 0 && done.is_some() { p.note { "Skipped " (count(skipped, "ticked message")) " whose state has changed since the preview, or does not allow it." } }
         @else if skipped > 0 { p.note { "This skips " (count(skipped, "ticked message")) " whose state does not allow it. For a routed message, tick its copies." } }
         @if !rows.is_empty() { (list::messages(&console, &rows).await) }
-        p { a href="/console/messages" { "Back to the messages" } }
+        p { a href=(back) { "Back to the messages" } }
     };
     Ok(Page { is_live: done.is_some(), ..Page::new("Messages", Section::Messages, content) }.show(&console, &visitor))
 }
@@ -168,14 +185,18 @@ pub(super) async fn act(
     check_form(&visitor, value(&pairs, "token"))?;
     let (action, mut done) = (action(&pairs)?, 0);
     let preview = format!("{PATH}?{}", confirmation::filters(&pairs));
-    let mut webhook_counts = None;
+    let (mut webhook_counts, mut gone) = (None, 0);
     for table in [Scope::Outbox, Scope::Inbox] {
         let rows = read(&console, &pairs, table).await?;
         done += match action.verb {
-            _ if rows.is_empty() => 0,
+            _ if rows.is_empty() => {
+                gone += pairs.iter().filter(|(name, _)| name == table.as_str()).count() as u64;
+                0
+            }
             Some(verb) => {
                 let outcome = request(verb, table, &rows, &pairs)?.confirm(&console, &visitor, preview.clone()).await?;
                 webhook_counts = outcome.webhooks.describe();
+                gone += outcome.differences.changed_or_gone;
                 outcome.done
             }
             None => try_now(&console, &visitor, table, &rows).await?,
@@ -184,8 +205,8 @@ pub(super) async fn act(
     if let Some(counts) = webhook_counts {
         return Ok(replayed_webhooks(&console, &visitor, done, &counts, &html! {}));
     }
-    pairs.retain(|(name, _)| ["verb", "outbox", "inbox"].contains(&name.as_str()));
-    Ok(Redirect::to(&format!("{PATH}?{}&done={done}", super::query(&pairs))).into_response())
+    pairs.retain(|(name, _)| ["verb", "outbox", "inbox", "back"].contains(&name.as_str()));
+    Ok(Redirect::to(&format!("{PATH}?{}&done={done}&changedOrGone={gone}", super::query(&pairs))).into_response())
 }
 
 fn request(verb: Verb, table: Scope, rows: &[HistoryRow], form: &Pairs) -> Result<Asked, Problem> {

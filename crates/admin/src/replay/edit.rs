@@ -7,10 +7,11 @@ use queuebox_core::{
     Class, Fault, Uuid, headers,
     message::{Format, State},
     ports::{
-        MessageHistory, Scope,
+        MessageHistory, Pauses, Scope,
         history::{Direction, Edit, HistoryFilter, HistoryRow},
     },
     redact::redact,
+    routing::Router,
 };
 use queuebox_engine::inbox::intake::WebhookReplay;
 use serde::Serialize;
@@ -19,8 +20,9 @@ use serde_json::{Map, Value, json, value::RawValue};
 use super::{
     Caller, Request, RequestError, Verb,
     entry::{children, show},
-    replay,
-    retrying::{in_progress, is_retrying},
+    outlast_reads, replay,
+    retrying::is_retrying,
+    routing::destinations,
     unknown_field,
 };
 
@@ -96,7 +98,7 @@ impl Correction {
 /// The correction is invalid, there is no such dead letter, or the database failed. If it fails between the two steps, the
 /// message is corrected and still dead, and the request can be repeated.
 pub async fn correct(
-    history: &dyn MessageHistory,
+    (history, pauses): (&dyn MessageHistory, &dyn Pauses),
     relay: &Relay,
     webhooks: &WebhookReplay,
     table: Scope,
@@ -106,17 +108,21 @@ pub async fn correct(
 ) -> Result<Corrected, RequestError> {
     correction.check(relay.outbox.max_payload_bytes).map_err(RequestError::Invalid)?;
     let (payload, headers) = (correction.payload.as_deref(), correction.headers.as_deref());
-    let mut rows = copies(history, table, id).await?;
-    // If some copies are dead letters, the request is about those.
+    let rows = correctable(copies(history, table, id).await?);
     let is_dead = rows.iter().any(|row| row.state == State::Dead);
-    rows.retain(|row| if is_dead { row.state == State::Dead } else { is_retrying(row) });
-    let edit = if is_dead { Edit::Correct { payload, headers } } else { Edit::TryNow { payload, headers } };
+    let paused = if is_dead || table == Scope::Inbox { Vec::new() } else { paused(pauses, relay).await? };
+    let is_paused = |row: &HistoryRow| matches!(destinations(row, &relay.routes)[..], [only] if paused.contains(&only));
     let mut ids = Vec::new();
     for row in &rows {
         if payload.is_some() && show(history, table, row.id).await?.is_some_and(|it| it.entry.format != Format::Json) {
             let why = "payload: this message has bytes or no payload, and only JSON can be corrected";
             return Err(RequestError::Invalid(why.to_owned()));
         }
+        let edit = match row.state {
+            State::Dead => Edit::Correct { payload, headers },
+            _ if is_paused(row) => Edit::CorrectPaused { payload, headers },
+            _ => Edit::TryNow { payload, headers },
+        };
         if history.edit(table, row.id, edit).await.map_err(not_stored)? {
             let (caller, payload, headers) = (redact(&caller.0), payload.is_some(), headers.is_some());
             tracing::info!(caller, id = %row.id, payload, headers, "message of the {} corrected", table.as_str());
@@ -124,8 +130,14 @@ pub async fn correct(
         }
     }
     if !is_dead && !rows.is_empty() {
-        let corrected = ids.len() as u64;
-        return if corrected == 0 { Err(in_progress(id)) } else { Ok(Corrected { corrected, moved: corrected }) };
+        // A worker may have read the old content, and would send it after a resume.
+        if rows.iter().any(is_paused) {
+            outlast_reads().await;
+        }
+        return match ids.len() {
+            corrected if corrected < rows.len() => Err(due_already(id, table, corrected)),
+            corrected => Ok(Corrected { corrected: corrected as u64, moved: corrected as u64 }),
+        };
     }
     if ids.is_empty() {
         return Err(RequestError::WrongState(format!(
@@ -141,6 +153,29 @@ pub async fn correct(
         )));
     }
     Ok(Corrected { corrected: ids.len() as u64, moved: outcome.done })
+}
+
+/// Those of the [`copies`] of a message that a correction changes: its dead letters, or else those that wait for a retry.
+pub(crate) fn correctable(mut rows: Vec<HistoryRow>) -> Vec<HistoryRow> {
+    let is_dead = rows.iter().any(|row| row.state == State::Dead);
+    rows.retain(|row| if is_dead { row.state == State::Dead } else { is_retrying(row) });
+    rows
+}
+
+/// The Destinations that their manifests or users have paused.
+async fn paused<'a>(pauses: &dyn Pauses, relay: &'a Relay) -> Result<Vec<&'a str>, Fault> {
+    let by_users = pauses.pauses().await?;
+    let is_paused = |name: &str| by_users.iter().any(|pause| relay.routes.current_name(&pause.destination) == name);
+    let all = relay.destinations.iter().filter(|it| it.settings.paused || is_paused(&it.name));
+    Ok(all.map(|it| it.name.as_str()).collect())
+}
+
+fn due_already(id: Uuid, table: Scope, corrected: usize) -> RequestError {
+    let others = if corrected > 0 { format!(" {corrected} of its copies are corrected.") } else { String::new() };
+    let cure = if table == Scope::Outbox { "Pause its destination, and" } else { "If it fails," };
+    RequestError::WrongState(format!(
+        "The next attempt of message {id} is due or in progress.{others} {cure} repeat the request."
+    ))
 }
 
 fn not_stored(fault: Fault) -> RequestError {
@@ -181,7 +216,7 @@ pub async fn cancel(history: &dyn MessageHistory, id: Uuid, caller: &Caller) -> 
 }
 
 /// The children of the row, or the row itself if it has none.
-pub(super) async fn copies(
+pub(crate) async fn copies(
     history: &dyn MessageHistory,
     table: Scope,
     id: Uuid,

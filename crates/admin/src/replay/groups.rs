@@ -30,6 +30,8 @@ const GROUPED_DEFAULT: u64 = 100_000;
 const COUNTED_MAX: usize = 10_000;
 /// Number of endpoints that a group names.
 const ENDPOINTS_NAMED: usize = 5;
+/// Number of further errors that a group shows.
+const OTHER_EXAMPLES: usize = 2;
 /// Rows that one statement reads.
 const PAGE: u32 = 5_000;
 
@@ -46,6 +48,8 @@ pub struct Group {
     pub is_stopped: bool,
     /// `last_error` of the newest one.
     pub example: String,
+    /// The first errors that differ from it, in their numbers or ids.
+    pub other_examples: Vec<String>,
     /// Rows.
     pub rows: u64,
     /// Different keys.
@@ -172,7 +176,8 @@ impl Counts {
                     reason,
                     code,
                     is_stopped,
-                    example,
+                    example: example.clone(),
+                    other_examples: Vec::new(),
                     rows: 0,
                     keys: 0,
                     oldest_us: at,
@@ -183,6 +188,12 @@ impl Counts {
             )
         });
         group.rows += 1;
+        if group.other_examples.len() < OTHER_EXAMPLES
+            && example != group.example
+            && !group.other_examples.contains(&example)
+        {
+            group.other_examples.push(example);
+        }
         group.is_stopped &= is_stopped;
         if let Some(id) = row.endpoint() {
             *group.endpoints.entry(id.to_owned()).or_default() += 1;

@@ -13,6 +13,7 @@ mod binding;
 mod cancelling;
 mod cursor;
 mod edit;
+mod effects;
 mod entry;
 mod export;
 mod groups;
@@ -35,6 +36,7 @@ pub use self::{
     cancelling::NotStopped,
     cursor::Cursor,
     edit::{Cancelled, Corrected, Correction, cancel, correct},
+    effects::Effects,
     entry::{Entry, Item, Lack, Page, list, outline, show},
     export::{Export, Line},
     groups::{GROUPS_MAX, Group, Groups, groups},
@@ -47,6 +49,7 @@ pub use self::{
 };
 pub(crate) use self::{
     cancelling::outlast_reads,
+    edit::{copies, correctable},
     entry::{SMALL_PAYLOAD_MAX, children, show_up_to, shown_headers},
     matching::{Matcher, NO_DESTINATION},
     preview::Identity,

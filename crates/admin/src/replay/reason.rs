@@ -13,9 +13,10 @@ const CALENDAR: [&str; 21] = [
 ];
 
 /// The part that two errors of different messages have in common, if their reason is the same: the words and the first
-/// status, without times, numbers and ids.
+/// status, without times, numbers, ids and e-mail addresses.
 pub(super) fn reason(error: &str) -> String {
-    let words = error.split(|letter: char| !letter.is_alphanumeric() && !matches!(letter, '-' | '_'));
+    let parts = error.split(|letter: char| !letter.is_alphanumeric() && !"-_.+%@".contains(letter));
+    let words = parts.filter(|part| !part.contains('@')).flat_map(|part| part.split(['.', '+', '%']));
     let (mut kept, mut before, mut has_status) = (Vec::new(), "", false);
     for word in words.filter(|word| word.contains(char::is_alphanumeric)) {
         let is_status = !has_status && is_status(before, word);
@@ -67,6 +68,7 @@ mod tests {
         for [one, other] in [
             [r#"{"timestamp":"2026-12-25T03:02:36.655+00:00"}"#, r#"{"timestamp":"2027-01-02T11:59:01.002-01:00"}"#],
             ["at Thu, 31 Dec 2026 11:59 PM", "at Fri, 1 Jan 2027 0:01 AM"],
+            ["customer ada@example.com not found", "customer b.o+b@mail.example not found"],
             ["order 7 has 120 items", "order 4711 has 3 items"],
             ["see req_RdByputjPMhOno", "see req_8d7fA1zzzzzzzz"],
             ["trace RdByputjPMhOno, deadbeef", "trace a1, 0123abcd"],

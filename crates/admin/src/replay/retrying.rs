@@ -43,7 +43,7 @@ pub(crate) fn is_unfinished(row: &HistoryRow) -> bool {
 }
 
 /// The error for a message that is retrying, but that a worker may have in hand.
-pub(super) fn in_progress(id: Uuid) -> RequestError {
+fn in_progress(id: Uuid) -> RequestError {
     RequestError::WrongState(format!(
         "The next attempt of message {id} is due or in progress. If it fails, repeat the request."
     ))

@@ -7,7 +7,7 @@ use queuebox_core::{
     Fault, Uuid,
     message::DeadCode,
     ports::{MessageHistory, Scope, history::HistoryRow},
-    routing::{Router, Rule},
+    routing::{Router, Rule, Way},
 };
 use queuebox_engine::{
     condition::{Condition, Subject, first_match},
@@ -64,6 +64,18 @@ pub(super) fn reachable<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> Vec<&'a
 /// The copy for an endpoint goes nowhere else.
 pub(super) fn can_have_copy(row: &HistoryRow, routes: &[Route], destination: &str) -> bool {
     row.endpoint().is_none() && routes.candidates(topic(row), Some(destination)).next().is_some()
+}
+
+/// Whether a row is a copy for a destination that no route for its topic names.
+pub(super) fn is_stranded_copy(row: &HistoryRow, routes: &[Route]) -> bool {
+    row.parent_id.is_some() && routes.way(topic(row), row.destination.as_deref(), true) == Way::Nowhere
+}
+
+/// The destination of a row, together with each one to which a replay could send it instead.
+pub(super) fn redirections<'a>(row: &'a HistoryRow, routes: &'a [Route]) -> impl Iterator<Item = (String, String)> {
+    let from = row.destination.as_deref().filter(|_| row.endpoint().is_none()).map(|name| routes.current_name(name));
+    let all = routes.candidates(topic(row), None).flat_map(|rule| rule.destinations);
+    all.filter_map(move |to| from.filter(|from| from != to).map(|from| (from.to_owned(), to.clone())))
 }
 
 /// Where a worker sends a row that is not a child, if it need not evaluate a condition for that.

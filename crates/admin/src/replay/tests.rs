@@ -311,22 +311,35 @@ async fn the_id_of_a_parent_stands_for_its_children() {
         outbox_row(1, State::Sent, "a"),
         child(2, State::Dead, 1),
         child(3, State::Sent, 1),
-        outbox_row(4, State::Sent, "a"),
+        outbox_row(4, State::Sent, "b"),
         // Its parent was deleted when it was expanded.
         child(5, State::Dead, 77),
     ];
+    let all = routes(&[("a", &["d2", "d3", "d5"])]);
     let by_id = outbox(rows.clone());
-    assert_eq!(run(&by_id, Scope::Outbox, Verb::Replay, &[], json!({"ids": [id(1)]})).await, json!({"moved": 1}));
+    assert_eq!(run(&by_id, Scope::Outbox, Verb::Replay, &all, json!({"ids": [id(1)]})).await, json!({"moved": 1}));
     assert_eq!(by_id.states()[..3], [State::Sent, State::Pending, State::Sent]);
-    assert_eq!(run(&by_id, Scope::Outbox, Verb::Replay, &[], json!({"ids": [id(77)]})).await, json!({"moved": 1}));
+    assert_eq!(run(&by_id, Scope::Outbox, Verb::Replay, &all, json!({"ids": [id(77)]})).await, json!({"moved": 1}));
 
     // By other filters as well; the dry run counts the same.
-    let fields = |dry_run: bool| json!({"topic": "a", "state": ["sent"], "dryRun": dry_run});
+    let fields = |dry_run: bool| json!({"topic": "*", "state": ["sent"], "dryRun": dry_run});
     let by_topic = outbox(rows);
-    let counted = run(&by_topic, Scope::Outbox, Verb::Replay, &[], fields(true)).await;
+    let counted = run(&by_topic, Scope::Outbox, Verb::Replay, &all, fields(true)).await;
     assert_eq!(counted["matched"], 2);
-    assert_eq!(run(&by_topic, Scope::Outbox, Verb::Replay, &[], fields(false)).await, json!({"moved": 2}));
+    assert_eq!(run(&by_topic, Scope::Outbox, Verb::Replay, &all, fields(false)).await, json!({"moved": 2}));
     assert_eq!(by_topic.states(), [State::Sent, State::Dead, State::Pending, State::Pending, State::Dead]);
+}
+
+#[tokio::test]
+async fn a_copy_whose_destination_has_left_its_route_is_skipped_with_the_way_to_send_it() {
+    let copy =
+        HistoryRow { destination: Some("gone".to_owned()), parent_id: Some(id(9)), ..outbox_row(1, State::Dead, "a") };
+    let (memory, all) = (outbox([copy]), routes(&[("a", &["new"])]));
+    let skipped = outcome(&memory, Scope::Outbox, Verb::Replay, &all, json!({"topic": "a"})).await.unwrap();
+    assert_eq!((skipped.done, skipped.without_route), (0, 1));
+    let (from, to) = skipped.redirections.first().unwrap();
+    let advised = json!({"topic": "a", "destination": from, "to": to});
+    assert_eq!(run(&memory, Scope::Outbox, Verb::Replay, &all, advised).await, json!({"moved": 1}));
 }
 
 #[tokio::test]

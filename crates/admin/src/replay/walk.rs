@@ -1,6 +1,9 @@
 //! Scans rows, oldest first, page by page (contract 11, rules 4 to 7).
 
-use std::{collections::HashSet, time::Duration};
+use std::{
+    collections::{BTreeSet, HashSet},
+    time::Duration,
+};
 
 use queuebox_api::checked::Route;
 use queuebox_core::{
@@ -15,7 +18,7 @@ use queuebox_core::{
 use queuebox_engine::inbox::intake::WebhookReplay;
 
 use super::{
-    BATCH, Request, RequestError, Verb,
+    BATCH, Effects, Request, RequestError, Verb,
     binding::{Binding, Differences},
     cancelling::{NotStopped, cancel_rows, copies_for, has_failed, outlast_reads},
     is_stopped,
@@ -24,7 +27,10 @@ use super::{
     pages::Pages,
     preview::{Identity, Listed, Preview, Recorder, Summary},
     requeue::Requeue,
-    routing::{Rerouting, can_have_copy, has_stopped_code, is_expired_holder, without_evaluation},
+    routing::{
+        Rerouting, can_have_copy, has_stopped_code, is_expired_holder, is_stranded_copy, redirections,
+        without_evaluation,
+    },
     webhooks::{WebhookCounts, is_refused_webhook},
 };
 
@@ -51,6 +57,8 @@ pub struct DryRun {
     pub sample: Vec<Uuid>,
     /// Lets a request take these rows and no others.
     pub preview: Preview,
+    /// What is special about some of them.
+    pub effects: Effects,
 }
 
 /// The result.
@@ -66,8 +74,12 @@ pub struct Outcome {
     pub left_rejected: u64,
     /// Inbox rows that matched but were not moved, since their handler may have saved its writes.
     pub maybe_saved: u64,
+    /// The first of them.
+    pub maybe_saved_sample: Vec<Uuid>,
     /// Outbox rows that matched but were not moved, since no route leads them to `to` or to the filter's destination.
     pub without_route: u64,
+    /// The first values of `destination` and `to` with which a replay would send those.
+    pub redirections: BTreeSet<(String, String)>,
     /// [Stopped](DeadCode::STOPPED) messages that matched but were not moved, since neither their code nor their id was named.
     pub skipped: u64,
     /// The keys that those messages hold.
@@ -215,7 +227,9 @@ struct Walk<'a> {
     states: Vec<State>,
     left_rejected: u64,
     maybe_saved: u64,
+    maybe_saved_sample: Vec<Uuid>,
     without_route: u64,
+    redirections: BTreeSet<(String, String)>,
     skipped: u64,
     held_keys: Keys,
     /// Only a replay has this.
@@ -254,7 +268,9 @@ impl<'a> Walk<'a> {
             states,
             left_rejected: 0,
             maybe_saved: 0,
+            maybe_saved_sample: Vec::new(),
             without_route: 0,
+            redirections: BTreeSet::new(),
             skipped: 0,
             held_keys: Keys::default(),
             webhooks: None,
@@ -295,7 +311,9 @@ impl<'a> Walk<'a> {
             dry_run,
             left_rejected: self.left_rejected,
             maybe_saved: self.maybe_saved,
+            maybe_saved_sample: self.maybe_saved_sample,
             without_route: self.without_route,
+            redirections: self.redirections,
             skipped: self.skipped,
             held_keys: StillHeld::of(self.held_keys),
             webhooks: self.webhook_counts,
@@ -420,6 +438,8 @@ impl<'a> Walk<'a> {
                 }
                 found.matched += 1;
                 keys.add(&row);
+                found.effects.add(&row, self.matcher.routes);
+                found.effects.rerouted += u64::from(self.verb == Verb::Replay && !self.matcher.matches(&row));
                 recorder.add(&row);
                 if found.sample.len() < SAMPLE {
                     found.sample.push(row.id);
@@ -501,17 +521,27 @@ impl<'a> Walk<'a> {
                 return Some(LeftBecause::Stopped);
             }
         }
-        let lacks_route = request.to.as_ref().is_some_and(|to| !can_have_copy(row, matcher.routes, to));
+        let lacks_route = match &request.to {
+            Some(to) => !can_have_copy(row, matcher.routes, to),
+            None => follows_routes && is_stranded_copy(row, matcher.routes),
+        };
         lacks_route.then_some(LeftBecause::NoRoute)
     }
 
     fn count_left(&mut self, reason: LeftBecause, row: &HistoryRow) {
         match reason {
             LeftBecause::NoMatch => {}
-            LeftBecause::NoRoute => self.without_route += 1,
+            LeftBecause::NoRoute => {
+                self.without_route += 1;
+                let room = SAMPLE.saturating_sub(self.redirections.len());
+                self.redirections.extend(redirections(row, self.matcher.routes).take(room));
+            }
             LeftBecause::Failed => self.not_stopped.dead_letters += 1,
             LeftBecause::Rejected => self.left_rejected += 1,
-            LeftBecause::MaybeSaved => self.maybe_saved += 1,
+            LeftBecause::MaybeSaved => {
+                self.maybe_saved += 1;
+                self.maybe_saved_sample.extend((self.maybe_saved_sample.len() < SAMPLE).then_some(row.id));
+            }
             LeftBecause::Stopped => {
                 self.skipped += 1;
                 if is_expired_holder(row, self.matcher.routes) {

@@ -163,7 +163,7 @@ pub(super) async fn correct(options: &Correct) -> anyhow::Result<()> {
     let webhooks = webhook_replay(&loaded, &store, options.table.scope())?;
     let caller = caller();
     let done = match replay::correct(
-        store.as_ref(),
+        (store.as_ref(), store.as_ref()),
         &loaded.relay,
         &webhooks,
         options.table.scope(),

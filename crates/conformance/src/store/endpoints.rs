@@ -9,7 +9,7 @@ use queuebox_core::{
     ports::{
         Scope,
         endpoints::{
-            FailingEndpoint, FailureTime, LogPage,
+            FailingEndpoint, FailureTime, LogPage, LogRows,
             NoticeStage::{Announced, Closed, Due, Early},
             NoticeState,
         },
@@ -63,14 +63,15 @@ pub async fn the_copies_of_an_endpoint_are_listed_in_pages<H: StoreHarness>() {
     let original = addressed(Uuid::now_v7(), "east/a").with("created_at", w.h.now_plus(60_000_000));
     let mut ids = w.insert_all([copy("east/A"), tried, copy("east/a"), copy("west/a"), original]).await;
     let (tables, all) =
-        (w.store.endpoints().unwrap(), LogPage { destination: "east/a", before: None, only_tried: false, limit: 9 });
+        (w.store.endpoints().unwrap(), LogPage { destination: "east/a", before: None, rows: LogRows::All, limit: 9 });
     let log = [(ids[2], String::new()), (ids[1], "log".to_owned())];
     let before = Some(w.row(ids[2]).await.sequence);
     for (page, expected) in [
         (all, &log[..]),
         (LogPage { limit: 1, ..all }, &log[..1]),
         (LogPage { before, ..all }, &log[1..]),
-        (LogPage { only_tried: true, ..all }, &log[1..]),
+        (LogPage { rows: LogRows::Tried, ..all }, &log[1..]),
+        (LogPage { rows: LogRows::Retrying, ..all }, &[]),
     ] {
         assert_eq!(tables.deliveries(page).await.unwrap(), expected, "{page:?}");
     }

@@ -306,10 +306,21 @@ pub struct LogPage<'a> {
     pub destination: &'a str,
     /// Only copies with a lower `sequence`.
     pub before: Option<i64>,
-    /// Only copies that have had an attempt.
-    pub only_tried: bool,
+    /// Which copies.
+    pub rows: LogRows,
     /// At most this many.
     pub limit: usize,
+}
+
+/// Selects copies for a [`LogPage`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogRows {
+    /// The newest.
+    All,
+    /// The newest that have had an attempt.
+    Tried,
+    /// Those that wait for another attempt, and were tried last.
+    Retrying,
 }
 
 /// Both tables. Each call can be repeated, also by another worker at the same time. Lists have at most [`LIST_MAX`] values.
@@ -331,6 +342,11 @@ pub trait Endpoints: Send + Sync {
     /// A value that the column cannot hold may fail the call with [`Class::Refused`](crate::Class::Refused). So do more than
     /// [`FOUND_MAX`] rows, with the code [`TOO_MANY_FOUND`].
     async fn find(&self, table: &EndpointTable, by: By, values: &[&str]) -> Result<Vec<Endpoint>, Fault>;
+
+    /// The tenants that differ from this text only in their letter case. It reads the whole table.
+    async fn tenants_like(&self, _table: &EndpointTable, _text: &str) -> Result<Vec<String>, Fault> {
+        Ok(Vec::new())
+    }
 
     /// Sets `disabled_at`, unless it is set or the URL has changed.
     async fn disable(&self, table: &EndpointTable, endpoint: &Endpoint) -> Result<(), Fault>;

@@ -330,7 +330,15 @@ pub enum Edit<'a> {
         /// JSON text.
         headers: Option<&'a str>,
     },
-    /// Makes a dead letter of such a row.
+    /// Outbox: replaces parts of a pending row that may be due, and makes it due. The outcome of an attempt that is under
+    /// way is not written, so the row is sent again. That keeps the order only while its destination is paused.
+    CorrectPaused {
+        /// JSON text.
+        payload: Option<&'a str>,
+        /// JSON text.
+        headers: Option<&'a str>,
+    },
+    /// Makes a dead letter of a row that no worker or handler has claimed.
     GiveUp {
         /// Its `last_error`.
         error: &'a str,

@@ -67,8 +67,14 @@ async fn confirm_at(browser: &mut Browser, worker: &Worker) -> String {
     request.body(body).send().await.unwrap().text().await.unwrap()
 }
 
-async fn downloaded(folder: &Path, name: &str) -> Vec<Value> {
-    let read = async || std::fs::read_to_string(folder.join(name)).ok().filter(|file| !file.is_empty());
+/// The files of exports, whose names have the time.
+fn exports(folder: &Path) -> Vec<std::path::PathBuf> {
+    let all = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    all.filter(|path| path.extension().is_some_and(|it| it == "jsonl")).collect()
+}
+
+async fn downloaded(folder: &Path) -> Vec<Value> {
+    let read = async || std::fs::read_to_string(exports(folder).first()?).ok().filter(|file| !file.is_empty());
     eventually("the download", PATIENCE, read).await.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
@@ -88,7 +94,7 @@ async fn console_exports_and_discards_what_it_has_shown(kind: Kind) {
     left.push(shown[0].clone());
 
     browser.press("Export 3 messages").await;
-    let lines = downloaded(world.folder(), "messages.jsonl").await;
+    let lines = downloaded(world.folder()).await;
     assert_eq!(sorted(lines.iter().map(|line| text(line, "id").to_owned())), sorted(shown[1..].to_vec()));
     assert!(lines.iter().all(|line| line["payload"]["n"].is_number()), "{lines:?}");
     browser.press("Discard 3 messages").await;
@@ -173,9 +179,9 @@ async fn browser_gets_an_export_without_payloads_only_on_request_on_sqlite() {
         browser.sees(text).await;
     }
     browser.press("Download an incomplete export").await;
-    let lines = downloaded(world.folder(), "messages-incomplete.jsonl").await;
+    let lines = downloaded(world.folder()).await;
     assert_eq!(Vec::from_iter(lines.iter().map(|line| &line["omitted"]["payload"])), ["hidden"; 2]);
-    assert!(!world.folder().join("messages.jsonl").exists());
+    assert!(exports(world.folder()).iter().all(|it| it.to_str().unwrap().ends_with("-incomplete.jsonl")));
     // The command that the page names has the payloads.
     says(&world, "dead-letters export", 0, &[r#""payload":{"n":1}"#]).await;
     world.finish().await;

@@ -36,7 +36,7 @@ async fn an_export_that_lacks_content_fails_unless_that_is_allowed() {
         assert!(status == 409 && page.contains("Nothing was exported") && page.contains(why), "{page}");
 
         let (_, headers, file) = get(&world, &link(&page, "Download an incomplete export")).await;
-        assert_eq!(headers[header::CONTENT_DISPOSITION], "attachment; filename=\"messages-incomplete.jsonl\"");
+        assert!(headers[header::CONTENT_DISPOSITION].to_str().unwrap().ends_with("-incomplete.jsonl\""));
         let line: Value = serde_json::from_str(&file).unwrap();
         assert_eq!(line["omitted"], omitted);
         assert_eq!(line.get("payload").is_some(), omitted.get("headerBytes").is_some(), "{line}");

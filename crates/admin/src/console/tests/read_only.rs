@@ -26,7 +26,7 @@ async fn a_read_only_session_sees_no_button_and_can_send_no_form() {
         assert_eq!(status, StatusCode::OK, "{path}");
         assert!(["method=\"post\"", "checkbox", "…</a>"].iter().all(|it| !main.contains(it)), "{path}: {main}");
     }
-    let of_message = ["correct", "cancel", "try-now", "give-up"].map(|verb| format!("{retrying}/{verb}"));
+    let of_message = ["correct", "try-now", "give-up"].map(|verb| format!("{retrying}/{verb}"));
     let others = ["/dead-letters/replay", "/destinations/hook/pause", "/ticked", "/endpoint", "/cancel", "/erase"];
     for path in of_message.iter().map(String::as_str).chain(others) {
         let request = form(&format!("/console{path}")).header("cookie", &cookies);

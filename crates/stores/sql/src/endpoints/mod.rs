@@ -16,7 +16,8 @@ use queuebox_core::{
     ports::{
         endpoints::{
             By, Endpoint, EndpointTable, Endpoints, FOUND_MAX, FailingEndpoint, FailureTime, JSON_MAX, KeyType,
-            LIST_MAX, LogPage, NoticeStage, NoticeState, SECRET_MAX, SampledEndpoint, TOO_MANY_FOUND, Topics, URL_MAX,
+            LIST_MAX, LogPage, LogRows, NoticeStage, NoticeState, SECRET_MAX, SampledEndpoint, TOO_MANY_FOUND, Topics,
+            URL_MAX,
         },
         insert::{Insert, NewMessage},
         schema::Finding,
@@ -244,6 +245,22 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
         Err(Fault { class: if is_refused { Class::Refused } else { Class::Transient }, ..fault })
     }
 
+    async fn tenants_like(&self, table: &EndpointTable, text: &str) -> Result<Vec<String>, Fault> {
+        if table.tenant != KeyType::Text {
+            return Ok(Vec::new());
+        }
+        let (tenant, name) = (key_as_text(self.1, "tenant", table.tenant), table_name(self.1, &table.name));
+        let compared = match self.1 {
+            Dialect::Postgres => "tenant::text",
+            Dialect::Mysql => "CONVERT(tenant USING utf8mb4)",
+            Dialect::Sqlite | Dialect::SqlServer => "tenant",
+        };
+        let query = format!(
+            "SELECT {tenant} FROM {name} WHERE LOWER({compared}) = LOWER({{?}}) ORDER BY 1 {{limit {LIST_MAX}}}"
+        );
+        Ok(portable::texts(self.0, &query, &[text]).await?.into_iter().map(|[tenant]| tenant).collect())
+    }
+
     async fn disable(&self, table: &EndpointTable, endpoint: &Endpoint) -> Result<(), Fault> {
         let name = table_name(self.1, &table.name);
         let text = format!(
@@ -267,10 +284,14 @@ impl<P: Portable + Insert> Endpoints for EndpointTables<'_, P> {
         if let Some(before) = page.before {
             select.push::<P>(" AND {o.sequence} < {?}", [Value::Number(before)]);
         }
-        if page.only_tried {
-            select.push::<P>(" AND {o.failed_attempts} IS NOT NULL", []);
-        }
-        select.push::<P>(&format!(" ORDER BY {{o.sequence}} DESC {{limit {}}}", page.limit), []);
+        let order = match page.rows {
+            LogRows::All => " ORDER BY {o.sequence}",
+            LogRows::Tried => " AND {o.failed_attempts} IS NOT NULL ORDER BY {o.sequence}",
+            LogRows::Retrying => {
+                " AND {o.state} = {word pending} AND {o.failed_attempts} IS NOT NULL ORDER BY {o.updated_at}"
+            }
+        };
+        select.push::<P>(&format!("{order} DESC {{limit {}}}", page.limit), []);
         Ok(self.0.rows(LogsFor(page.destination), select).await?.into_iter().flatten().collect())
     }
 

@@ -37,7 +37,7 @@ const INBOX: Retrying = Retrying {
 /// Implements [`MessageHistory::edit`](queuebox_core::ports::MessageHistory::edit).
 pub async fn edit<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>) -> Result<bool, Fault> {
     let is_changed = store.count_changed(statement(store, scope, id, edit)).await? > 0;
-    if is_changed && matches!(edit, Edit::TryNow { .. } | Edit::GiveUp { .. }) {
+    if is_changed && matches!(edit, Edit::TryNow { .. } | Edit::CorrectPaused { .. } | Edit::GiveUp { .. }) {
         store.notify_workers().await;
     }
     Ok(is_changed)
@@ -49,7 +49,9 @@ fn statement<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>)
     let retrying = if scope == Scope::Outbox { OUTBOX } else { INBOX };
     let mut texts = Vec::new();
     let (change, condition) = match edit {
-        Edit::Correct { payload, headers } | Edit::TryNow { payload, headers } => {
+        Edit::Correct { payload, headers }
+        | Edit::TryNow { payload, headers }
+        | Edit::CorrectPaused { payload, headers } => {
             let mut sets = Vec::new();
             for (column, text) in [("payload", payload), ("headers", headers)] {
                 let Some(text) = text else { continue };
@@ -71,6 +73,9 @@ fn statement<S: HistoryStore>(store: &S, scope: Scope, id: Uuid, edit: Edit<'_>)
                 let is_later = if t == "o" && !sets.is_empty() { " AND {o.scheduled_at} > {soon}" } else { "" };
                 sets.push(retrying.try_now.to_owned());
                 format!("{}{is_later}", retrying.condition)
+            } else if matches!(edit, Edit::CorrectPaused { .. }) {
+                sets.push("{o.scheduled_at} = {now}, {o.updated_at} = {now}".to_owned());
+                OUTBOX.condition.to_owned()
             } else {
                 format!("{{{t}.state}} = 'dead'")
             };

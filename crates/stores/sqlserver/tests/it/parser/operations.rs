@@ -12,7 +12,7 @@ use queuebox_core::{
     ports::{
         Inbox, Lanes, MessageHistory, Outbox, Scope,
         blocker::Waiter,
-        endpoints::{By, Endpoint, EndpointTable, FailingEndpoint, FailureTime, LogPage, NoticeStage, Topics},
+        endpoints::{By, Endpoint, EndpointTable, FailingEndpoint, FailureTime, LogPage, LogRows, NoticeStage, Topics},
         history::{Direction, Edit, EndpointFilter, HistoryCursor, HistoryFilter, Place, Select},
         insert::{Insert, NewMessage},
         lanes::Registration,
@@ -182,7 +182,10 @@ async fn read_endpoints(store: &SqlServerStore) {
     endpoints.find(&table, By::Tenant, &["t"]).await.ok();
     endpoints.disable(&table, &endpoint).await.ok();
     endpoints.disabled(&table, 1).await.ok();
-    endpoints.deliveries(LogPage { destination: "hooks/1", before: Some(1), only_tried: true, limit: 1 }).await.ok();
+    endpoints.tenants_like(&table, "t").await.ok();
+    for rows in [LogRows::Tried, LogRows::Retrying] {
+        endpoints.deliveries(LogPage { destination: "hooks/1", before: Some(1), rows, limit: 1 }).await.ok();
+    }
     endpoints.retry_now("hooks/1", Some(1)).await.ok();
     endpoints.announce(MESSAGE).await.ok();
 }
