@@ -96,6 +96,24 @@ pub async fn only_dead_rows_are_corrected<H: StoreHarness>() {
     }
 }
 
+/// The outcome of an attempt with the old payload is lost, so the row is sent again.
+pub async fn a_correction_in_a_pause_outlasts_an_attempt<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let id = w.insert(Insert::default().with("scheduled_at", w.h.now_plus(-HOUR_US))).await;
+    let correction = Edit::CorrectPaused { payload: Some("[2]"), headers: None };
+
+    let old_attempt = w.settle_of(&fence, id, Outcome::Sent).await;
+    assert!(w.store.edit(Scope::Outbox, id, correction).await.unwrap());
+    assert_eq!(w.settle(&fence, &[old_attempt]).await, [id]);
+    let corrected = entry(&w, Scope::Outbox, id).await;
+    assert_eq!((corrected.row.state, corrected.payload.as_str()), (State::Pending, "[2]"));
+
+    let new_attempt = w.settle_of(&fence, id, Outcome::Sent).await;
+    assert!(w.settle(&fence, &[new_attempt]).await.is_empty());
+    assert!(!w.store.edit(Scope::Outbox, id, correction).await.unwrap());
+}
+
 /// A row that is due, waits for a retry or is finished cannot be cancelled.
 pub async fn only_scheduled_rows_are_cancelled<H: StoreHarness>() {
     let w = World::<H>::start().await;

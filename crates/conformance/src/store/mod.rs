@@ -345,6 +345,7 @@ macro_rules! store_tests {
         $crate::store_tests!(@module edits, $harness;
             failed_attempts_are_kept_and_bounded
             only_dead_rows_are_corrected
+            a_correction_in_a_pause_outlasts_an_attempt
             only_scheduled_rows_are_cancelled
             cancelled_rows_hold_nothing_and_count_as_no_failure
             age_outlasts_retries_and_crashes_but_not_a_replay

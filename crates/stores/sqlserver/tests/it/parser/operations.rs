@@ -136,6 +136,7 @@ async fn change_rows(store: &SqlServerStore, table: Scope) {
     for edit in edits {
         store.edit(table, Uuid::nil(), edit).await.ok();
     }
+    store.edit(Scope::Outbox, Uuid::nil(), Edit::CorrectPaused { payload: Some("1"), headers: None }).await.ok();
     store.set_destinations(IDS, Some("hooks")).await.ok();
     store.requeue(table, IDS, &[State::Sent, State::Dead]).await.ok();
     for is_paused in [true, false] {
