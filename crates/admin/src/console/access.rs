@@ -10,7 +10,6 @@ use axum::{
     response::Response,
 };
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use queuebox_api::checked::Relay;
 use sha2::{Digest as _, Sha256};
 
 use crate::Role;
@@ -33,6 +32,8 @@ pub enum ConsoleAccess {
 
 /// How long a login lasts.
 pub(super) const SESSION_SECONDS: i64 = 12 * 3_600;
+/// How the names of the sessions' cookies begin.
+const SESSION: &str = "queuebox-session";
 
 /// A login. Its cookie is `ENDS_AT.SLOT.SEAL`.
 #[derive(Debug, Clone, Copy)]
@@ -94,14 +95,20 @@ pub(super) fn open_session(entered: &str, secrets: &[(String, Role)]) -> Option<
     secrets.iter().any(is_known).then(|| format!("{}.{slot}.{hex}", session.ends_at))
 }
 
-/// Cookies ignore ports, so the consoles of several Relays on one host need a name each.
-fn session_cookie(relay: &Relay) -> String {
-    format!("queuebox-session-{}", hex::encode(&Sha256::digest(relay.uid())[..4]))
+/// Cookies ignore ports, so the consoles on one host need a name each.
+fn session_cookie(request: &HeaderMap) -> String {
+    let host = request.get(header::HOST).map(HeaderValue::as_bytes).unwrap_or_default();
+    format!("{SESSION}-{}", hex::encode(&Sha256::digest(host)[..4]))
 }
 
-/// Returns the session of a request with its role, if one of the secrets has opened it and its time is not over.
-pub(super) fn session_of(headers: &HeaderMap, relay: &Relay, secrets: &[(String, Role)]) -> Option<(Session, Role)> {
-    let (ends_at, rest) = cookie(headers, &session_cookie(relay))?.split_once('.')?;
+/// Returns the newest session of a request with its role, if one of the secrets has opened it and its time is not over.
+pub(super) fn session_of(headers: &HeaderMap, secrets: &[(String, Role)]) -> Option<(Session, Role)> {
+    let of_all_consoles = cookies(headers).filter(|(name, _)| name.starts_with(SESSION));
+    of_all_consoles.filter_map(|(_, value)| verified(value, secrets)).max_by_key(|(session, _)| session.ends_at)
+}
+
+fn verified(cookie: &str, secrets: &[(String, Role)]) -> Option<(Session, Role)> {
+    let (ends_at, rest) = cookie.split_once('.')?;
     let (slot, sealed) = rest.split_once('.')?;
     let session = Session { ends_at: ends_at.parse().ok().filter(|it| *it > now())?, slot: slot.parse().ok()? };
     let bytes = hex::decode(sealed).ok()?;
@@ -110,16 +117,19 @@ pub(super) fn session_of(headers: &HeaderMap, relay: &Relay, secrets: &[(String,
     secrets.iter().find(|(secret, _)| fits(secret)).map(|(_, role)| (session, *role))
 }
 
-pub(super) fn with_session(response: Response, relay: &Relay, session: Option<&str>) -> Response {
+pub(super) fn with_session(response: Response, request: &HeaderMap, session: Option<&str>) -> Response {
     let seconds = if session.is_some() { SESSION_SECONDS } else { 0 };
-    with_cookie(response, &session_cookie(relay), session.unwrap_or_default(), seconds)
+    with_cookie(response, &session_cookie(request), session.unwrap_or_default(), seconds)
+}
+
+pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    cookies(headers).find_map(|(found, value)| (found == name).then_some(value))
 }
 
 /// Other programs on the same host may have left cookies with any bytes.
-pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn cookies(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)> {
     let all = headers.get_all(header::COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     all.filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='))
-        .find_map(|(found, value)| (found == name).then_some(value))
 }
 
 pub(super) fn with_cookie(mut response: Response, name: &str, value: &str, seconds: i64) -> Response {

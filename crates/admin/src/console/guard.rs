@@ -102,7 +102,7 @@ enum Login {
 
 async fn login_of(console: &Console, credentials: &Credentials) -> Option<Login> {
     let ConsoleAccess::Login(secrets) = &console.access else { return None };
-    if let Some((session, role)) = session_of(&credentials.headers, &console.parts.relay, &secrets())
+    if let Some((session, role)) = session_of(&credentials.headers, &secrets())
         && !console.parts.log_outs.has_ended(session).await
     {
         return Some(Login::Session(session, role));

@@ -87,7 +87,7 @@ pub(super) async fn log_in(
         HOME
     };
     match open_session(login.secret.trim(), &secrets()) {
-        Some(session) => with_session(Redirect::to(back).into_response(), &console.parts.relay, Some(&session)),
+        Some(session) => with_session(Redirect::to(back).into_response(), &headers, Some(&session)),
         None => {
             tracing::warn!("a login to the console was refused");
             tokio::time::sleep(REFUSAL_PAUSE).await;
@@ -97,7 +97,11 @@ pub(super) async fn log_in(
 }
 
 /// `POST /console/logout`.
-pub(super) async fn log_out(State(console): State<Arc<Console>>, Extension(visitor): Extension<Visitor>) -> Response {
+pub(super) async fn log_out(
+    State(console): State<Arc<Console>>,
+    Extension(visitor): Extension<Visitor>,
+    headers: HeaderMap,
+) -> Response {
     let ended = match visitor.session {
         Some(session) => console.parts.log_outs.end(session).await,
         None => Ok(()),
@@ -110,5 +114,5 @@ pub(super) async fn log_out(State(console): State<Arc<Console>>, Extension(visit
         ))
         .into_response(),
     };
-    with_session(response, &console.parts.relay, None)
+    with_session(response, &headers, None)
 }

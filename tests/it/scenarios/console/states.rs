@@ -91,8 +91,9 @@ async fn live_reconnects_after_a_slow_restart_on_postgres() {
     world.finish().await;
 }
 
+/// Its Relay has the same name in each world.
 async fn with_token(name: &str) -> World {
-    let world = World::on(Kind::Sqlite).await.named(name);
+    let world = World::on(Kind::Sqlite).await;
     let file = world.folder().join("token");
     std::fs::write(&file, format!("token-of-{name}-0123456789abcdef")).unwrap();
     world.relay(json!({ "admin": { "insecure": null, "auth": { "bearer": { "tokenFrom": { "file": file } } } } }))
@@ -100,10 +101,10 @@ async fn with_token(name: &str) -> World {
 
 #[tokio::test]
 async fn logins_work_next_to_foreign_cookies_and_say_when_they_end_on_sqlite() {
-    let (shop, billing) = (with_token("shop").await, with_token("billing").await);
-    let workers = [shop.start().await, billing.start().await];
+    let (shop, staging) = (with_token("shop").await, with_token("staging").await);
+    let workers = [shop.start().await, staging.start().await];
     let mut browser = Browser::start().await;
-    for (name, worker) in ["shop", "billing"].into_iter().zip(&workers) {
+    for (name, worker) in ["shop", "staging"].into_iter().zip(&workers) {
         browser.open(&worker.management_url("/console/login")).await;
         browser.wait("a foreign cookie", "(document.cookie = 'city=Köln; path=/', true)").await;
         browser.enter("Token", &format!("token-of-{name}-0123456789abcdef")).await;
@@ -116,7 +117,7 @@ async fn logins_work_next_to_foreign_cookies_and_say_when_they_end_on_sqlite() {
     browser.press("Pause").await;
     browser.sees("nothing was changed").await;
     shop.finish().await;
-    billing.finish().await;
+    staging.finish().await;
 }
 
 #[tokio::test]
