@@ -29,7 +29,7 @@ use crate::{
 /// The cookie with the token of forms.
 const FORM: &str = "queuebox-form";
 /// The pages that work while the database is down.
-const WITHOUT_DATABASE: [&str; 4] = [HOME, "/console/live", "/console/live/events", "/console/logout"];
+const WITHOUT_DATABASE: [&str; 3] = [HOME, "/console/live/events", "/console/logout"];
 
 /// Why the database has not responded when this request came.
 #[derive(Clone)]

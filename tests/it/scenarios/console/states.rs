@@ -50,6 +50,7 @@ async fn a_page_tells_the_database_from_the_worker_on_postgres() {
     let mut browser = Browser::start().await;
     for (path, text) in [
         ("/console".to_owned(), "unavailable"),
+        ("/console/live".to_owned(), "The database does not answer"),
         (format!("/console/messages/outbox/{id}"), "The database does not answer"),
     ] {
         browser.open(&worker.management_url(&path)).await;
