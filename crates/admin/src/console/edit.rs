@@ -8,13 +8,14 @@ use axum::{
     http::StatusCode,
     response::{Html, IntoResponse, Redirect, Response},
 };
-use maud::html;
+use maud::{Markup, html};
 use queuebox_core::{
     Uuid,
-    message::Format,
+    message::{Format, State as MessageState},
     ports::{Scope, history::HistoryRow},
 };
 use serde::Deserialize;
+use sha2::{Digest as _, Sha256};
 
 use super::{
     Console,
@@ -25,7 +26,7 @@ use super::{
     list,
     page::{Page, Problem, Section, message_path, name, reason},
 };
-use crate::replay::{self, Caller, Correction, Entry, Identity, Listed, RequestError};
+use crate::replay::{self, Caller, Correction, Entry, Identity, Listed, Paused, RequestError};
 
 /// Bytes of a payload that the form shows.
 const PAYLOAD_MAX: usize = 1 << 20;
@@ -45,6 +46,8 @@ pub(super) struct Fields {
     pub(super) confirm: String,
     #[serde(rename = "once")]
     _once: String,
+    /// The [`Target::digest`] when the form was opened.
+    opened: String,
     payload: String,
     headers: String,
 }
@@ -72,6 +75,8 @@ struct Target {
     first: Entry,
     /// Earlier corrections have changed only some of `rows`.
     has_several_payloads: bool,
+    /// Stands for the payloads that a form can show. A form that is older than another correction must not undo that.
+    digest: String,
 }
 
 impl Target {
@@ -79,13 +84,17 @@ impl Target {
         let (table, entry) = find(console, message).await?;
         let (history, message) = (console.parts.history.as_ref(), entry.entry.row.clone());
         let copies = replay::copies(history, table, message.id).await?;
-        let (all, rows) = (copies.len(), replay::correctable(copies));
-        let (mut first, mut has_several_payloads) = (None::<Entry>, false);
+        let all = copies.len();
+        let rows = correctable(console, table, copies).await?;
+        let mut first = None::<Entry>;
+        let mut has_several_payloads = false;
+        let mut digest = Sha256::new();
         for row in rows.iter().take(COPIES_SHOWN) {
             let Some(copy) = replay::show_up_to(history, table, row.id, replay::SMALL_PAYLOAD_MAX).await? else {
                 continue;
             };
             has_several_payloads |= first.as_ref().is_some_and(|first| first.entry.payload != copy.entry.payload);
+            digest.update(shown_payload(console, &copy).unwrap_or_default());
             first.get_or_insert(copy);
         }
         Ok(Self {
@@ -95,12 +104,33 @@ impl Target {
             rows,
             first: first.unwrap_or(entry),
             has_several_payloads,
+            digest: hex::encode(digest.finalize()),
         })
+    }
+
+    fn was_changed_since(&self, form: &Fields) -> bool {
+        !self.rows.is_empty() && !form.opened.is_empty() && form.opened != self.digest
     }
 
     fn listed(&self) -> Listed {
         Listed::of(Identity::Id, &self.rows)
     }
+}
+
+async fn correctable(console: &Console, table: Scope, copies: Vec<HistoryRow>) -> Result<Vec<HistoryRow>, Problem> {
+    let paused = Paused::read(console.parts.pauses.as_ref(), &console.parts.relay, table).await?;
+    Ok(replay::correctable(copies, &paused))
+}
+
+/// The button on the page of a message that is no dead letter itself, if a correction would change something.
+pub(super) async fn button(console: &Console, table: Scope, entry: &Entry) -> Result<Markup, Problem> {
+    let row = &entry.entry.row;
+    let mut copies = Vec::from_iter(entry.children.iter().map(|child| child.0.clone()));
+    if copies.is_empty() && row.state != MessageState::Dead {
+        copies.push(row.clone());
+    }
+    let is_correctable = !correctable(console, table, copies).await?.is_empty();
+    Ok(html! { @if is_correctable { a.button href={ (message_path(table, row.id)) "/correct" } { "Correct…" } } })
 }
 
 /// `GET /console/messages/{table}/{id}/correct`.
@@ -145,7 +175,12 @@ async fn form(
         form.correction method="post" {
             input type="hidden" name="token" value=(visitor.form_token);
             (confirmation::field(&target.listed()))
+            input type="hidden" name="opened" value=(target.digest);
             @if let Some(error) = error { p.error role="alert" { (error) } }
+            @if target.was_changed_since(fields) {
+                p { "This is its payload now:" }
+                pre { (shown_payload(console, entry).unwrap_or_default()) }
+            }
             label {
                 @if shown_payload(console, entry).is_some() { "Payload (JSON)" }
                 @else { "Payload (JSON). The stored one is not shown here. Leave this empty to keep it." }
@@ -186,6 +221,10 @@ pub(super) async fn correct(
             "Nothing was saved, because this would change other copies now. Check them, and save again.",
         )
         .await;
+    }
+    if target.was_changed_since(&fields) {
+        let why = "Nothing was saved, because the payload was corrected after you opened this form. Compare both, and save again.";
+        return again(StatusCode::CONFLICT, why).await;
     }
     let given = |text: &str| (!text.trim().is_empty()).then(|| text.trim().replace("\r\n", "\n"));
     let correction = Correction { payload: given(&fields.payload), headers: given(&fields.headers) };

@@ -88,7 +88,7 @@ pub(super) async fn show(
         }
         (facts(table, row, entry.entry.trace_parent.as_deref()))
         @if visitor.may_change() {
-            (actions(&visitor, table, &entry, &journey))
+            (actions(&console, &visitor, table, &entry, &journey).await?)
         }
         section {
             h2 { "Path" }
@@ -115,19 +115,26 @@ pub(super) async fn show(
 }
 
 /// A forwarded message has the actions of its row in the outbox, so that its receiver sees the same id again.
-fn actions(visitor: &Visitor, table: Scope, entry: &Entry, journey: &Journey) -> Markup {
+async fn actions(
+    console: &Console,
+    visitor: &Visitor,
+    table: Scope,
+    entry: &Entry,
+    journey: &Journey,
+) -> Result<Markup, Problem> {
     let (table, entry) = match journey.sent.first() {
         Some(sent) if table == Scope::Inbox => (Scope::Outbox, sent),
         _ => (table, entry),
     };
     let row = &entry.entry.row;
-    html! {
+    let correct = super::edit::button(console, table, entry).await?;
+    Ok(html! {
         (super::repair::of_message(visitor, table, row))
-        (super::retrying::actions(visitor, table, entry))
+        (super::retrying::actions(visitor, table, entry, &correct))
         @if entry.children.iter().map(|child| &child.0).chain([row]).any(replay::is_scheduled) {
             div.actions { a.button href={ "/console/cancel?ids=" (row.id) } { "Cancel…" } }
         }
-    }
+    })
 }
 
 /// The payloads of those copies of a message that a correction has changed.

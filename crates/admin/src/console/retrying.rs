@@ -17,10 +17,10 @@ use super::{
     page::{Page, Problem, Section, message_path, name},
     repair::list,
 };
-use crate::replay::{self, Caller, Decision, Entry, Identity, Listed, is_retrying, is_scheduled, is_unfinished};
+use crate::replay::{self, Caller, Decision, Entry, Identity, Listed, is_scheduled, is_unfinished};
 
-/// The buttons on the page of a message.
-pub(super) fn actions(visitor: &Visitor, table: Scope, entry: &Entry) -> Markup {
+/// The buttons on the page of a message, with the one that corrects it.
+pub(super) fn actions(visitor: &Visitor, table: Scope, entry: &Entry, correct: &Markup) -> Markup {
     let row = &entry.entry.row;
     let path = message_path(table, row.id);
     let rows = || entry.children.iter().map(|child| &child.0).chain([row]);
@@ -35,10 +35,10 @@ pub(super) fn actions(visitor: &Visitor, table: Scope, entry: &Entry) -> Markup 
                         button.primary type="submit" { "Try now" }
                     }
                 }
-                @if rows().any(is_retrying) { a.button href={ (path) "/correct" } { "Correct…" } }
+                (correct)
                 a.button href={ (path) "/give-up" } { "Give up…" }
             }
-        }
+        } @else if !correct.0.is_empty() { div.actions { (correct) } }
     }
 }
 

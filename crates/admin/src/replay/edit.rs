@@ -21,7 +21,7 @@ use super::{
     Caller, Request, RequestError, Verb,
     entry::{children, show},
     outlast_reads, replay,
-    retrying::is_retrying,
+    retrying::{is_retrying, is_scheduled, is_unfinished},
     routing::destinations,
     unknown_field,
 };
@@ -108,10 +108,9 @@ pub async fn correct(
 ) -> Result<Corrected, RequestError> {
     correction.check(relay.outbox.max_payload_bytes).map_err(RequestError::Invalid)?;
     let (payload, headers) = (correction.payload.as_deref(), correction.headers.as_deref());
-    let rows = correctable(copies(history, table, id).await?);
+    let paused = Paused::read(pauses, relay, table).await?;
+    let rows = correctable(copies(history, table, id).await?, &paused);
     let is_dead = rows.iter().any(|row| row.state == State::Dead);
-    let paused = if is_dead || table == Scope::Inbox { Vec::new() } else { paused(pauses, relay).await? };
-    let is_paused = |row: &HistoryRow| matches!(destinations(row, &relay.routes)[..], [only] if paused.contains(&only));
     let mut ids = Vec::new();
     for row in &rows {
         if payload.is_some() && show(history, table, row.id).await?.is_some_and(|it| it.entry.format != Format::Json) {
@@ -120,7 +119,7 @@ pub async fn correct(
         }
         let edit = match row.state {
             State::Dead => Edit::Correct { payload, headers },
-            _ if is_paused(row) => Edit::CorrectPaused { payload, headers },
+            _ if paused.holds(row) => Edit::CorrectPaused { payload, headers },
             _ => Edit::TryNow { payload, headers },
         };
         if history.edit(table, row.id, edit).await.map_err(not_stored)? {
@@ -131,7 +130,7 @@ pub async fn correct(
     }
     if !is_dead && !rows.is_empty() {
         // A worker may have read the old content, and would send it after a resume.
-        if rows.iter().any(is_paused) {
+        if rows.iter().any(|row| paused.holds(row)) {
             outlast_reads().await;
         }
         return match ids.len() {
@@ -141,7 +140,7 @@ pub async fn correct(
     }
     if ids.is_empty() {
         return Err(RequestError::WrongState(format!(
-            "Message {id} is not a dead letter and does not wait for a retry, so it cannot be corrected."
+            "Message {id} is not a dead letter and does not wait for a retry or in a pause, so it cannot be corrected."
         )));
     }
     let mut request = Request::parse(table, Verb::Replay, &Map::from_iter([("ids".to_owned(), json!(ids))]))?;
@@ -155,19 +154,36 @@ pub async fn correct(
     Ok(Corrected { corrected: ids.len() as u64, moved: outcome.done })
 }
 
-/// Those of the [`copies`] of a message that a correction changes: its dead letters, or else those that wait for a retry.
-pub(crate) fn correctable(mut rows: Vec<HistoryRow>) -> Vec<HistoryRow> {
+/// Those of the [`copies`] of a message that a correction changes: its dead letters, or else those that wait for a retry
+/// or for the end of a pause.
+pub(crate) fn correctable(mut rows: Vec<HistoryRow>, paused: &Paused<'_>) -> Vec<HistoryRow> {
     let is_dead = rows.iter().any(|row| row.state == State::Dead);
-    rows.retain(|row| if is_dead { row.state == State::Dead } else { is_retrying(row) });
+    let waits = |row: &HistoryRow| is_retrying(row) || (is_unfinished(row) && !is_scheduled(row) && paused.holds(row));
+    rows.retain(|row| if is_dead { row.state == State::Dead } else { waits(row) });
     rows
 }
 
 /// The Destinations that their manifests or users have paused.
-async fn paused<'a>(pauses: &dyn Pauses, relay: &'a Relay) -> Result<Vec<&'a str>, Fault> {
-    let by_users = pauses.pauses().await?;
-    let is_paused = |name: &str| by_users.iter().any(|pause| relay.routes.current_name(&pause.destination) == name);
-    let all = relay.destinations.iter().filter(|it| it.settings.paused || is_paused(&it.name));
-    Ok(all.map(|it| it.name.as_str()).collect())
+pub(crate) struct Paused<'a> {
+    relay: &'a Relay,
+    names: Vec<&'a str>,
+}
+
+impl<'a> Paused<'a> {
+    /// A pause holds no row of the inbox.
+    pub async fn read(pauses: &dyn Pauses, relay: &'a Relay, table: Scope) -> Result<Self, Fault> {
+        if table == Scope::Inbox {
+            return Ok(Self { relay, names: Vec::new() });
+        }
+        let by_users = pauses.pauses().await?;
+        let is_paused = |name: &str| by_users.iter().any(|pause| relay.routes.current_name(&pause.destination) == name);
+        let all = relay.destinations.iter().filter(|it| it.settings.paused || is_paused(&it.name));
+        Ok(Self { relay, names: all.map(|it| it.name.as_str()).collect() })
+    }
+
+    fn holds(&self, row: &HistoryRow) -> bool {
+        matches!(destinations(row, &self.relay.routes)[..], [only] if self.names.contains(&only))
+    }
 }
 
 fn due_already(id: Uuid, table: Scope, corrected: usize) -> RequestError {

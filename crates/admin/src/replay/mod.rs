@@ -49,7 +49,7 @@ pub use self::{
 };
 pub(crate) use self::{
     cancelling::outlast_reads,
-    edit::{copies, correctable},
+    edit::{Paused, copies, correctable},
     entry::{SMALL_PAYLOAD_MAX, children, show_up_to, shown_headers},
     matching::{Matcher, NO_DESTINATION},
     preview::Identity,

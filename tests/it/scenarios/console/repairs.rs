@@ -76,6 +76,36 @@ async fn an_overdue_message_is_corrected_during_a_pause(kind: Kind) {
 on_every_database!(an_overdue_message_is_corrected_during_a_pause);
 
 #[tokio::test]
+async fn a_form_that_is_older_than_a_correction_does_not_undo_it_on_sqlite() {
+    let world = local(Kind::Sqlite).await;
+    let worker = world.start().await;
+    world.printed(&["pause", "receiver"]).await;
+    let id = world.db.insert(dead("ada", "attempts: no")).await;
+    let page = worker.management_url(&format!("/console/messages/outbox/{id}"));
+    let mut browsers = [Browser::start().await, Browser::start().await];
+    let [early, other] = &mut browsers;
+    early.open(&format!("{page}/correct")).await;
+    other.open(&page).await;
+    // The second one corrects a message that waits for its first attempt.
+    for payload in [r#"{"n": 22}"#, r#"{"n": 2}"#] {
+        other.press("Correct…").await;
+        other.write("Payload", payload).await;
+        other.press("Save and send again").await;
+        other.sees("Path").await;
+    }
+
+    early.write("Headers", r#"{"x-a": "b"}"#).await;
+    early.press("Save and send again").await;
+    for text in ["Nothing was saved", r#"{"n": 2}"#] {
+        early.sees(text).await;
+    }
+    world.printed(&["resume", "receiver"]).await;
+    world.db.wait_outbox(&id, "sent").await;
+    assert_eq!(Vec::from_iter(world.receiver.requests().iter().map(|it| it.json()["n"].clone())), [2]);
+    world.finish().await;
+}
+
+#[tokio::test]
 async fn a_discard_names_held_keys_and_other_errors_and_survives_a_double_click_on_sqlite() {
     let world = local(Kind::Sqlite).await.destination("receiver", json!({ "onDeadLetter": "HoldKey" }));
     world.migrate().await;
