@@ -48,6 +48,7 @@ pub(super) async fn preview(
         @else if found.matched == 0 { h1 { "No waiting message matches" } }
         @else { h1 { "Cancel " (messages) "?" } }
         (confirmation::notes(PATH, &pairs))
+        @if value(&pairs, "done").is_some() { p { a href="/console/messages" { "Back to the messages" } } }
         @if not_stopped != NotStopped::default() {
             ul.consequences { @for warning in not_stopped.warnings() { li.warning { (warning) } } }
         }
@@ -57,6 +58,7 @@ pub(super) async fn preview(
             ul.consequences {
                 @if request.delete { li.warning { "They are deleted, and cannot be brought back." } }
                 @else { li { "They become dead letters, which you can send again or discard." } }
+                li { "This takes all that wait, also those that are scheduled or retrying." }
                 li { "Later messages of their keys go on. A message that is being sent may still arrive." }
             }
             form.confirm method="post" action="/console/cancel" {

@@ -152,7 +152,7 @@ fn card(visitor: &Visitor, table: Scope, group: &Group, has_more: bool, names: &
             p.why { (reason(&short(&group.example, EXAMPLE_MAX))) }
             @if !group.other_examples.is_empty() {
                 p.muted {
-                    "Their errors differ in numbers, ids or addresses. To act on one kind, search for it among "
+                    "Their errors differ in numbers, ids or addresses. To act on one kind, enter a part of it as the text of "
                     a href=(list_path("dead", to.filter(|_| table == Scope::Outbox).map(|to| ("destination", to)))) { "these messages" } ". Others are:"
                 }
                 @for other in &group.other_examples { p.why { (reason(&short(other, EXAMPLE_MAX))) } }

@@ -81,17 +81,17 @@ pub(super) async fn section(console: &Console) -> Markup {
     }
 }
 
-/// The part of a search, and whether it has found an endpoint.
-pub(super) async fn found(console: &Console, text: &str) -> (Markup, bool) {
+/// The part of a search, and the ids of the endpoints that it shows.
+pub(super) async fn found(console: &Console, text: &str) -> (Markup, Vec<String>) {
     match timeout(READ_MAX, endpoints::search(console.parts.history.as_ref(), &console.parts.relay, text)).await {
         Ok(Ok(found)) => {
             let part = html! {
                 (table("Endpoints", &found[..found.len().min(SHOWN_MAX)]))
                 @if found.len() > SHOWN_MAX { p.muted.note { "These are the first " (number(SHOWN_MAX as u64)) ". Search for the id of another one." } }
             };
-            (part, !found.is_empty())
+            (part, found.into_iter().take(SHOWN_MAX).map(|it| it.id).collect())
         }
-        _ => (html! { p.muted.note { "The endpoints cannot be read from the database." } }, false),
+        _ => (html! { p.muted.note { "The endpoints cannot be read from the database." } }, Vec::new()),
     }
 }
 

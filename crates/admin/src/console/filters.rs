@@ -136,7 +136,8 @@ pub(super) fn form(console: &Console, pairs: &Pairs) -> Markup {
     let relay = &console.parts.relay;
     html! {
         form.filters.compact action="/console/messages" {
-            @for name in ["q", "state"] { @if let Some(value) = value(pairs, name) { input type="hidden" name=(name) value=(value); } }
+            @if let Some(state) = value(pairs, "state") { input type="hidden" name="state" value=(state); }
+            label { "Text" input type="text" name="q" value=[value(pairs, "q")]; }
             label { "Topic" input type="text" name="topic" value=[value(pairs, "topic")] placeholder="order.*"; }
             label { "Key" input type="text" name="key" value=[value(pairs, "key")]; }
             (choice("Source", "source", relay.sources.iter().map(|it| it.name.as_str()).collect(), pairs))

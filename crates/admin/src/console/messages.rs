@@ -10,6 +10,7 @@ use axum::{
 use maud::{Markup, html};
 use queuebox_core::{
     Uuid,
+    message::Consumption,
     ports::{
         Scope,
         history::{HistoryCursor, HistoryRow, Search},
@@ -121,17 +122,22 @@ impl<'a> Asked<'a> {
         })
     }
 
-    /// The page that cancels the waiting messages of these filters.
-    fn cancel_link(&self) -> String {
-        let is_inbox = self.filters.source().is_some() && self.filters.may_match(Scope::Inbox);
-        let name_there = |name: &str| match (name, is_inbox) {
-            ("key", true) => Some("aggregateId".to_owned()),
-            ("topic", true) | ("source", false) => None,
-            _ => filters::NAMES.contains(&name).then(|| name.to_owned()),
-        };
+    /// The page that cancels the waiting messages of these filters. `None` if it could not select by one of them.
+    fn cancel_link(&self, console: &Console) -> Option<String> {
+        let source = console.parts.relay.sources.iter().find(|it| Some(it.name.as_str()) == self.filters.source());
+        // The messages of other Sources wait in the outbox.
+        let is_inbox = source.is_some_and(|it| it.settings.consumption == Consumption::Pull);
         let mut pairs = Pairs::from_iter(is_inbox.then(|| ("table".to_owned(), "inbox".to_owned())));
-        pairs.extend(self.pairs.iter().filter_map(|(name, value)| Some((name_there(name)?, value.clone()))));
-        format!("/console/cancel?{}", super::query(&pairs))
+        for (name, value) in &self.pairs {
+            let name_there = match (name.as_str(), is_inbox) {
+                ("q", _) | ("source", false) | ("topic" | "destination" | "endpoint", true) => return None,
+                ("key", true) => "aggregateId",
+                (name, _) if filters::NAMES.contains(&name) => name,
+                _ => continue,
+            };
+            pairs.push((name_there.to_owned(), value.clone()));
+        }
+        Some(format!("/console/cancel?{}", super::query(&pairs)))
     }
 }
 
@@ -192,8 +198,9 @@ pub(super) async fn show(
     }
     asked.filters.follow_deliveries(&console, !text.is_empty() && asked.tab == Tab::Done).await?;
     let is_new_search = !text.is_empty() && asked.get("by").is_empty() && asked.is_first_page();
-    let (endpoints, has_endpoints) =
-        if is_new_search { endpoints::found(&console, &text).await } else { (html! {}, false) };
+    let (endpoints, endpoint_ids) =
+        if is_new_search { endpoints::found(&console, &text).await } else { (html! {}, Vec::new()) };
+    let has_endpoints = !endpoint_ids.is_empty();
     let mut found = find(&console, &asked, asked.way()).await?;
     let mut is_key_unknown = false;
     // The way to an endpoint must not wait for a search of the whole table.
@@ -225,8 +232,17 @@ pub(super) async fn show(
             }
         }
         (filters::form(&console, &asked.pairs))
-        @if !has_endpoints && !asked.get("endpoint").is_empty() { (endpoints::found(&console, asked.get("endpoint")).await.0) }
-        @if visitor.may_change() && Tab::Unfinished.includes(asked.tab) { p { a.button href=(asked.cancel_link()) { "Cancel waiting messages…" } } }
+        @if !has_endpoints && !asked.get("endpoint").is_empty() { (endpoints_of_filter(&console, &asked).await) }
+        @if value(&pairs, "key").is_some_and(|key| key != key.trim()) && !asked.get("key").is_empty() {
+            p.muted {
+                "The blanks around the key were left out. To find a key that has them, "
+                a href=(asked.link(&[("key", ""), ("q", asked.get("key")), ("by", "text")])) { "look for it as a text" } "."
+            }
+        }
+        @if visitor.may_change() && Tab::Unfinished.includes(asked.tab) {
+            @if let Some(link) = asked.cancel_link(&console) { p { a.button href=(link) { "Cancel waiting messages…" } } }
+            @else { p.muted { "To cancel some of these messages, tick them." } }
+        }
         @if is_by_key { p.muted { a href=(asked.link(&[("by", "text")])) { "Look for it as a text instead" } } }
         @if has_endpoints { p.muted { a href=(asked.link(&[("by", "key")])) { "Look for it as a key instead" } } }
         @if is_key_unknown {
@@ -240,6 +256,18 @@ pub(super) async fn show(
     let page =
         Page { search: &text, dead_letters: counts.dead_letters, ..Page::new("Messages", Section::Messages, content) };
     Ok(page.show(&console, &visitor).into_response())
+}
+
+/// The filter takes an id, but people also know an endpoint by its tenant.
+async fn endpoints_of_filter(console: &Console, asked: &Asked<'_>) -> Markup {
+    let (table, mut other_ids) = endpoints::found(console, asked.get("endpoint")).await;
+    other_ids.retain(|id| id != asked.get("endpoint"));
+    html! {
+        (table)
+        @if !other_ids.is_empty() {
+            p.actions { @for id in &other_ids { a.button href=(asked.link(&[("endpoint", id.as_str())])) { "Show the messages of endpoint " (short(id, 40)) } } }
+        }
+    }
 }
 
 async fn find(console: &Console, asked: &Asked<'_>, way: Way) -> Result<Found, Problem> {
@@ -344,6 +372,7 @@ fn nothing(console: &Console, asked: &Asked<'_>, has_more: bool) -> Markup {
                 p {
                     @if has_more { "Nothing matches among the messages that this page has read. It has not read all of them." }
                     @else if asked.way() == Way::Key { "No message has exactly this key." }
+                    @else if asked.is_first_page() && !asked.get("endpoint").is_empty() { "No such message is for an endpoint with exactly this id." }
                     @else if asked.is_first_page() { "No such message." }
                     @else { "No further message matches." }
                 }

@@ -117,6 +117,17 @@ async fn a_discard_names_held_keys_and_other_errors_and_survives_a_double_click_
     for text in ["Their errors differ", "E1001", "E2040", "E3007"] {
         browser.sees(text).await;
     }
+    browser.press("these messages").await;
+    // Enter does nothing until the form has loaded with its button.
+    browser.sees("Times are UTC").await;
+    browser.enter("Text", "E2040").await;
+    browser
+        .wait(
+            "one dead letter",
+            "location.search.includes('state=dead') && document.querySelectorAll('tbody tr').length === 1",
+        )
+        .await;
+    browser.open(&worker.management_url("/console/dead-letters")).await;
     browser.press("Discard…").await;
     browser.sees("Later messages wait for 3 of these dead letters").await;
     // A browser drops its first request at the second click.
@@ -195,7 +206,9 @@ async fn the_page_of_a_failing_endpoint_is_current_and_leads_on(kind: Kind) {
     world.db.insert_all((2..32).map(delivered)).await;
 
     let mut browser = Browser::start().await;
-    browser.open(&worker.management_url("/console/live")).await;
+    browser.open(&worker.management_url("/console/messages?state=retrying&endpoint=globex")).await;
+    browser.press("Show the messages of endpoint 41").await;
+    browser.sees("HTTP 503").await;
     browser.enter("Find a message", " gLOBEX ").await;
     browser.press("Endpoint 41").await;
     browser.wait("the last attempt", "document.querySelector('.facts .bad')?.innerText.includes('HTTP 503')").await;
