@@ -27,6 +27,23 @@ fn late(world: &World, n: i64) -> OutboxRow {
     OutboxRow::new("order", n).set("created_at", &then).set("scheduled_at", &then)
 }
 
+#[tokio::test]
+async fn a_refusal_for_the_rate_leads_to_the_setting_on_sqlite() {
+    let world = World::on(Kind::Sqlite).await;
+    world.migrate().await;
+    let row = OutboxRow::new("order", 1).set("scheduled_at", &world.db.in_seconds(3600));
+    let id = world.db.insert(row.set("attempt", "2").set("last_error", "'HTTP 429: slow down'")).await;
+    let explanation = world.printed(&["explain", "--id", &id]).await;
+    let setting =
+        explanation.split_once("set `limits.").and_then(|(_, rest)| rest.split_once('`')).expect(&explanation).0;
+
+    let world = world.destination("receiver", json!({ "limits": { setting: 5 } }));
+    world.printed(&["check"]).await;
+    follow(&world, &explanation, "give-up").await;
+    world.db.wait_outbox(&id, "dead").await;
+    world.finish().await;
+}
+
 async fn failing_messages_are_named_behind_many_scheduled_ones(kind: Kind) {
     let world = World::on(kind).await.relay(json!({ "admin": null }));
     world.migrate().await;

@@ -17,6 +17,7 @@ use crate::causes::words;
 const QUOTED_MAX: usize = 300;
 
 const CHECK_CONSUMER: &str = "Check that a consumer of its Source runs, and keeps up.";
+const NAME_THE_LIMIT: &str = "If the receiver limits its rate, set `limits.requestsPerSecond` in its Destination.";
 
 /// Returns the HTTP status in the last error. The rest may quote a receiver, and with it a key or a payload.
 pub(crate) fn public_error(row: &HistoryRow) -> Option<&str> {
@@ -66,6 +67,9 @@ impl Diagnosis {
         let is_overdue = between(first.next_attempt_us(), first.message.now_us).as_secs() > 5;
         match first.reason {
             Reason::Retrying if is_overdue && is_pull(row) => Some(CHECK_CONSUMER.to_owned()),
+            Reason::Retrying if public_error(row) == Some("HTTP 429") => Some(format!(
+                "{NAME_THE_LIMIT} To make this message a dead letter, run `queuebox dead-letters give-up {id}{table}`."
+            )),
             Reason::Retrying => Some(format!(
                 "Fix the cause, then run `queuebox dead-letters try-now {id}{table}`. To make it a dead letter instead, \
                  run `queuebox dead-letters give-up {id}{table}`."
