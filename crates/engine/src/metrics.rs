@@ -373,6 +373,9 @@ impl InboxObserver for Metrics {
                     }
                 });
             }
+            InboxEvent::RefusedAgain { source } => {
+                self.sources.with(source, |it| Recent::add(&mut it.events.unusable, ()))
+            }
             InboxEvent::WebhooksWaiting { source, count } => {
                 self.sources.with(source, |it| it.events.waiting_webhooks = *count as u64)
             }

@@ -74,6 +74,11 @@ impl Arrival {
 /// Something that is counted.
 #[derive(Debug, Clone, PartialEq)]
 pub enum InboxEvent<'a> {
+    /// A sender has repeated a webhook that is refused. It arrives as a repeat, but is as unusable as the first time.
+    RefusedAgain {
+        /// Name of the source.
+        source: &'a str,
+    },
     /// Sent once for each message: `queuebox_source_messages_total`.
     Arrived {
         /// Name of the source.

@@ -521,7 +521,9 @@ impl InboxObserver for Counted {
             InboxEvent::ForwardFailed { fault } => format!("forward failed: {}", fault.code),
             InboxEvent::Cleaned { table, took: Some(_), .. } => format!("cleaned {table:?}"),
             InboxEvent::Arrived { outcome, .. } => format!("source: {outcome:?}"),
-            InboxEvent::PathRead { .. } | InboxEvent::WebhookRefused { .. } => format!("source: {event:?}"),
+            InboxEvent::PathRead { .. } | InboxEvent::WebhookRefused { .. } | InboxEvent::RefusedAgain { .. } => {
+                format!("source: {event:?}")
+            }
             other => format!("{other:?}"),
         });
     }

@@ -134,9 +134,10 @@ async fn a_source_that_can_use_no_webhook_says_so_at_every_worker_on_postgres() 
             eventually("the state of the Source", PATIENCE, says).await;
         }
     };
-    for id in 0..3 {
+    // The last one is the sender's retry.
+    for (id, worker) in [(1, 0), (2, 1), (2, 0)] {
         all_say(false).await;
-        workers[id % 2].post("pay", json!({ "id": id }).to_string()).await;
+        workers[worker].post("pay", json!({ "id": id }).to_string()).await;
     }
     all_say(true).await;
     assert!(workers[1].get("/console").await.body.contains(">Rejecting<"));

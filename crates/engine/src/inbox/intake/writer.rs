@@ -303,6 +303,7 @@ impl Writer {
     pub(super) fn repeat(&self, candidate: &Candidate) -> Admission {
         if let Role::RefusedWebhook { reason, .. } = &candidate.role {
             self.report_refusal(&reason.as_str().into(), true);
+            self.count(&InboxEvent::RefusedAgain { source: &self.config.name });
         } else {
             self.count(&InboxEvent::Duplicate);
         }
