@@ -50,7 +50,7 @@ const BY_LANES: f32 = 0.15;
 /// their requests collide by chance.
 const EXTRA_RATE: f32 = 0.04;
 /// All workers together send at least this many requests a second, or they would never measure anything again.
-const LEAST_RATE: f32 = 0.25;
+const LEAST_RATE: f32 = 0.3;
 /// Timers fire late by up to this time. The requests that are missed meanwhile may start together.
 const TIMER_DELAY: Duration = Duration::from_millis(20);
 
@@ -184,7 +184,8 @@ impl Throttle {
 
     fn look_for_limit(&mut self) {
         let all = self.all();
-        if all.show_limit() || (all.suggest_limit() && self.limit_seen_at.is_none()) {
+        let awaits_low_phase = self.limit_ends().is_some() && all.low.sent < 1.0;
+        if all.show_limit() || (all.suggest_limit() && (self.limit_seen_at.is_none() || awaits_low_phase)) {
             self.limit_seen_at = Some(self.updated_at);
         }
     }
