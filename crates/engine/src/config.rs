@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::RwLock;
 pub use queuebox_core::settings::{BreakerSettings, DeliverySettings, OutboxSettings, Rate};
 use queuebox_core::{
     pattern::Pattern,
@@ -13,6 +14,11 @@ use queuebox_core::{
 };
 
 use crate::{cloud_events::CloudEvents, transform::Transform};
+
+/// The destinations that have replaced each other, as pairs of digests. Clones share them, so that all parts of a worker
+/// route alike.
+#[derive(Debug, Clone, Default)]
+pub struct Replacements(pub(crate) Arc<RwLock<Vec<[u32; 2]>>>);
 
 /// One Relay: its identity, its outbox and inbox settings, its routes and destinations.
 #[derive(Clone)]
@@ -33,7 +39,7 @@ pub struct RelayConfig {
     /// By name; every name in `routes` is here.
     pub destinations: BTreeMap<String, DestinationConfig>,
     /// Empty at first. The worker fills it.
-    pub replacements: crate::outbox::Replacements,
+    pub replacements: Replacements,
     /// Time from the stop signal to the end of everything.
     pub drain_timeout: Duration,
 }

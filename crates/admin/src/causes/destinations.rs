@@ -25,7 +25,7 @@ pub(crate) struct Worst {
 
 /// `None` for a Destination that works, or is paused.
 pub(crate) fn worst_trouble(seen: &DestinationState, state: &WorkerState) -> Option<Worst> {
-    let own = Trouble::of(seen, &state.backlog, state.lease.workers <= 1).map(|it| it.kind);
+    let own = Trouble::of(seen, state.backlog.pending_rows(), state.lease.workers <= 1).map(|it| it.kind);
     match state.lease.health.troubles_elsewhere.get(&seen.name) {
         Some(other) if !seen.is_paused && Some(other.kind) > own => {
             Some(Worst { kind: other.kind, elsewhere: Some(at_another_worker(other)) })

@@ -23,8 +23,8 @@ mod runs;
 mod scheduler;
 mod trail;
 pub(crate) mod trial;
+mod troubles;
 
 pub use endpoints::LookupState;
-pub use replacements::Replacements;
 pub(crate) use scheduler::{CountsByScope, CountsElsewhere, Cycle, Reason, Share, SurveyedRow};
 pub use scheduler::{DestinationState, FlowState, GroupState, LimitUsage, SharedLimit, Slowdown};

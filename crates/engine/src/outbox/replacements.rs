@@ -5,13 +5,10 @@
 //! So the running workers can deliver the copies that a new worker has made in its trial, and a revert strands none. Workers
 //! find these pairs in a [rollout](crate::worker::protocols).
 
-use std::sync::Arc;
-
-use parking_lot::RwLock;
 use queuebox_core::routing::Router;
 
 use super::evidence::{Digest, digest};
-use crate::config::RelayConfig;
+use crate::config::{RelayConfig, Replacements};
 
 /// The digests of two names, the smaller one first.
 pub(crate) type Pair = [Digest; 2];
@@ -21,10 +18,6 @@ pub(crate) fn pair(one: &str, other: &str) -> Pair {
     pair.sort_unstable();
     pair
 }
-
-/// The pairs that a worker knows. Clones share them, so that all parts of the worker route alike.
-#[derive(Debug, Clone, Default)]
-pub struct Replacements(Arc<RwLock<Vec<Pair>>>);
 
 impl Replacements {
     pub(crate) fn set(&self, pairs: Vec<Pair>) {

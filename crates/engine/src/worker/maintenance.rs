@@ -59,6 +59,11 @@ pub struct ExpiredHolders {
 }
 
 impl Backlog {
+    /// The pending rows of the outbox, if they were counted.
+    pub fn pending_rows(&self) -> Option<u64> {
+        self.counted_at.map(|_| self.outbox.pending)
+    }
+
     /// Completes a count with what the survey has found.
     pub(super) fn with_held(mut self, held: &HeldKeys) -> Self {
         let pending = self.outbox.pending;

@@ -221,12 +221,13 @@ impl Worker {
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
         let findings = Findings::new(&metrics);
         let (backlog, backlog_seen) = watch::channel(Backlog::default());
+        let counted = backlog_seen.clone();
         let health = Protocols::new(
             config.relay.clone(),
             health,
             dispatcher.clone(),
             findings.surveyed.subscribe(),
-            backlog_seen.clone(),
+            Box::new(move || counted.borrow().pending_rows()),
             FigureCounter::new(metrics.clone(), findings.rejected.clone()),
         );
         let (state, lease) = watch::channel(LeaseState { health: health.state(""), ..LeaseState::default() });

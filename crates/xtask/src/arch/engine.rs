@@ -6,7 +6,7 @@ use anyhow::Result;
 
 /// The modules at the top of the engine. Each may import only those of earlier lines, and the outbox not the inbox.
 const LAYERS: &[&[&str]] = &[
-    &["late", "source_events"],
+    &["late", "source_events", "trouble"],
     &["budget", "ids", "json", "lease", "memory", "pages", "spans", "tail"],
     &["expression"],
     &["transform"],

@@ -7,7 +7,6 @@ use crate::{
     outbox::dispatcher::DispatcherState,
     trouble::{Trouble, TroubleKind},
     worker::{
-        Backlog,
         peers::{Delays, Peers, WorkerRecord},
         surveyed::Surveyed,
     },
@@ -25,9 +24,9 @@ pub fn find(config: &RelayConfig, surveyed: &Surveyed, dispatcher: &DispatcherSt
 }
 
 /// The troubles of a worker that is not alone.
-pub fn troubles(dispatcher: &DispatcherState, backlog: &Backlog) -> BTreeMap<String, Trouble> {
+pub fn troubles(dispatcher: &DispatcherState, pending: Option<u64>) -> BTreeMap<String, Trouble> {
     let all = dispatcher.destinations.iter();
-    all.filter_map(|seen| Some((seen.name.clone(), Trouble::of(seen, backlog, false)?))).take(LATE_MAX).collect()
+    all.filter_map(|seen| Some((seen.name.clone(), Trouble::of(seen, pending, false)?))).take(LATE_MAX).collect()
 }
 
 /// The worst trouble of the other workers with each Destination. Those of another template may have another receiver, and

@@ -42,7 +42,6 @@ use self::{
     serving::{Decision, Serving},
 };
 use super::{
-    Backlog,
     peers::{Connector, Peers, RELEASE, RolloutSection, Standing, WorkerRecord},
     shares::Workers,
     surveyed::Surveyed,
@@ -82,13 +81,16 @@ pub struct HealthOptions {
     pub time_at_cpu_limit: Option<TimeAtCpuLimit>,
 }
 
+/// Returns the pending rows of the outbox, if they were counted.
+pub(super) type PendingRows = Box<dyn Fn() -> Option<u64> + Send + Sync>;
+
 /// Keeps the record of one worker. The lease manager calls it with each read of the lanes.
 pub(super) struct Protocols {
     config: Arc<RelayConfig>,
     attempts: Arc<Mutex<Attempts>>,
     dispatcher: watch::Receiver<DispatcherState>,
     surveyed: watch::Receiver<Surveyed>,
-    backlog: watch::Receiver<Backlog>,
+    pending: PendingRows,
     peers: Peers,
     own: WorkerRecord,
     text: String,
@@ -118,7 +120,7 @@ impl Protocols {
         options: HealthOptions,
         dispatcher: watch::Receiver<DispatcherState>,
         surveyed: watch::Receiver<Surveyed>,
-        backlog: watch::Receiver<Backlog>,
+        pending: PendingRows,
         figures: FigureCounter,
     ) -> Self {
         let rollout = Rollout::new(config.clone(), &options);
@@ -135,7 +137,7 @@ impl Protocols {
             attempts: Arc::new(Mutex::new(Attempts { destinations, ..Attempts::default() })),
             dispatcher,
             surveyed,
-            backlog,
+            pending,
             peers: Peers::default(),
             text: own.to_text(),
             own,
@@ -202,7 +204,7 @@ impl Protocols {
         own.throttles = throttles::own_counts(&dispatcher);
         own.delays = delays::find(&self.config, &self.surveyed.borrow(), &dispatcher);
         if !self.peers.is_empty() {
-            own.delays.troubles = delays::troubles(&dispatcher, &self.backlog.borrow());
+            own.delays.troubles = delays::troubles(&dispatcher, (self.pending)());
         }
         own.figures = self.figures.count(&self.own.figures, &self.config, self.peers.is_empty(), now);
         if self.config.routes_in_database() {
