@@ -4,7 +4,8 @@
 //!   printed. An indented line continues a command. In the output, `…` stands for any text.
 //! - A block with a language and a file name, such as `python handler.py`, is a file that the reader saves.
 //! - A block `yaml` with whole manifests shows what `shop.yaml` has at that point.
-//! - The commands that the section "If it doesn't work" advises run last, and must succeed.
+//! - A page that links to `set-up.md` is read after that page.
+//! - The commands that the sections "If it doesn't work" advise run last, and must succeed.
 
 use std::{any::Any, collections::HashMap};
 
@@ -62,10 +63,10 @@ fn without_comments(manifests: &str) -> String {
     manifests.split_inclusive('\n').filter(|line| !line.trim_start().starts_with('#')).collect()
 }
 
-/// The commands in the text of the section "If it doesn't work".
+/// The commands in the text of the sections "If it doesn't work".
 fn advised_commands(page: &str) -> impl Iterator<Item = &str> {
-    let section = page.split("\n## ").find(|section| section.starts_with("If it doesn't work")).unwrap_or_default();
-    section.split('`').skip(1).step_by(2).filter(|code| code.starts_with("queuebox "))
+    let sections = page.split("\n## ").filter(|section| section.starts_with("If it doesn't work"));
+    sections.flat_map(|section| section.split('`').skip(1).step_by(2)).filter(|code| code.starts_with("queuebox "))
 }
 
 /// Follows a page, with servers of its own.
@@ -115,8 +116,11 @@ impl Reader {
     /// Returns the number of commands.
     async fn follow(mut self, name: &str) -> usize {
         let root = testkit::workspace_root();
-        let page = std::fs::read_to_string(root.join("docs/tutorials").join(name)).unwrap();
-        let page = page.replace("PATH-TO-CHECKOUT", &root.display().to_string());
+        let read = |name: &str| std::fs::read_to_string(root.join("docs/tutorials").join(name)).unwrap();
+        let mut page = read(name).replace("PATH-TO-CHECKOUT", &root.display().to_string());
+        if page.contains("](set-up.md)") {
+            page.insert_str(0, &read("set-up.md"));
+        }
         let mut commands = 0;
         for (info, text) in blocks(&page) {
             match info.split_once(' ').unwrap_or((info, "")) {
