@@ -235,8 +235,8 @@ metrics:
     labels: {}
     # -- Names of alerts that are left out.
     disabled: []
-    # -- Address of the page `docs/guide/monitoring.md`, to which each alert links (`runbook_url`). Empty: no links.
-    runbookUrl: https://git.example/queuebox/blob/main/docs/guide/monitoring.md
+    # -- Address of the page `docs/reference/alerts.md`, to which each alert links (`runbook_url`). Empty: no links.
+    runbookUrl: https://git.example/queuebox/blob/main/docs/reference/alerts.md
   dashboard:
     # -- Create a ConfigMap with the Grafana dashboard, for Grafana's sidecar.
     enabled: false

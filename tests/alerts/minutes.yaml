@@ -270,11 +270,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: team, relay: shop}
             exp_annotations:
-              runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeliverylate
+              runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxdeliverylate
               summary: Relay shop in team has a message that should have gone 10m 0s ago
               description: DestinationPaused at mail. `kubectl queuebox explain shop -n team` names what holds it.
           - exp_labels: {severity: critical, relay: local}
             exp_annotations:
-              runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeliverylate
+              runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxdeliverylate
               summary: Relay local in  has a message that should have gone 10m 0s ago
               description: "`queuebox explain -f MANIFESTS` names what holds it."

@@ -11,7 +11,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxrelaynotready
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxrelaynotready
           summary: "Relay {{ $labels.name }} in {{ $labels.namespace }} is not ready: {{ $labels.reason }}"
           description: "`kubectl get relay {{ $labels.name }} -n {{ $labels.namespace }}` names the cause in the column STATUS."
       - alert: QueueBoxRelayNotDelivering
@@ -19,7 +19,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxrelaynotdelivering
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxrelaynotdelivering
           summary: "Relay {{ $labels.name }} in {{ $labels.namespace }} does not deliver: {{ $labels.reason }}"
           description: "`kubectl get relay {{ $labels.name }} -n {{ $labels.namespace }}` names the cause in the column STATUS."
       - alert: QueueBoxWorkersNotReporting
@@ -27,7 +27,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxworkersnotreporting
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxworkersnotreporting
           summary: "No worker of Relay {{ $labels.name }} in {{ $labels.namespace }} answers the operator"
           description: "Its workers do not run, or a NetworkPolicy stops the operator. The column STATUS of the Relay says which."
       - alert: QueueBoxStalled
@@ -35,7 +35,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxstalled
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxstalled
           summary: "{{ $labels.kind }} {{ $labels.name }} in {{ $labels.namespace }} needs a change: {{ $labels.reason }}"
           description: "What ran before goes on. The condition Stalled says what to change."
       - alert: QueueBoxFailingSinceRollout
@@ -43,7 +43,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxfailingsincerollout
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxfailingsincerollout
           summary: "Deliveries of Relay {{ $labels.name }} in {{ $labels.namespace }} have failed since its rollout"
           description: "The workers before it were delivering. Revert the change."
       - alert: QueueBoxRelayWarning
@@ -54,7 +54,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxrelaywarning
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxrelaywarning
           summary: "Relay {{ $labels.name }} in {{ $labels.namespace }} has the warning {{ $labels.reason }}"
           description: "`kubectl queuebox explain {{ $labels.name }} -n {{ $labels.namespace }}` names the cause."
   - name: queuebox-operator
@@ -64,7 +64,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxoperatordown
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxoperatordown
           summary: "No QueueBox operator leads"
           description: "Workers go on. Changes of manifests, scaling and the alerts on conditions wait for an operator."
       - alert: QueueBoxOperatorFails
@@ -72,7 +72,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxoperatorfails
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxoperatorfails
           summary: "The QueueBox operator cannot write everything that it should"
           description: "Its log names the objects, and what the API server says."
       - alert: QueueBoxNamespaceUnreadable
@@ -80,7 +80,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxnamespaceunreadable
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxnamespaceunreadable
           summary: "The QueueBox operator cannot read the namespace {{ $labels.name }}"
           description: "Its workers go on. Restore the operator's Role there, or remove the namespace from watch.namespaces."
   - name: queuebox-outbox
@@ -90,7 +90,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeliverylate
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxdeliverylate
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} has a message that should have gone {{ $value | humanizeDuration }} ago"
           description: >-
             {{ range printf "max by (kind, name) (queuebox_cause{namespace=%q, relay=%q})" $labels.namespace $labels.relay | query | sortByLabel "name" | sortByLabel "kind" }}{{ .Labels.kind }}{{ with .Labels.name }} at {{ . }}{{ end }}. {{ end }}`{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names what holds it.
@@ -99,7 +99,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxtriggerbroken
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxtriggerbroken
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} misses changes of a published table"
           description: "`{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names the table, and the command that repairs its triggers."
       - alert: QueueBoxDeadLetters
@@ -112,7 +112,7 @@ groups:
               or 0 * max by (namespace, relay) (queuebox_outbox_messages_dead))
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdeadletters
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxdeadletters
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} has new dead letters"
           description: "`{{ if $labels.namespace }}kubectl queuebox dead-letters {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox dead-letters list -f MANIFESTS{{ end }}` lists them with their reason; `replay` sends them again."
       - alert: QueueBoxKeysHeld
@@ -120,7 +120,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxkeysheld
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxkeysheld
           summary: "Messages of Relay {{ $labels.relay }} in {{ $labels.namespace }} wait for dead letters"
           description: "They wait until the dead letter of their key is replayed or discarded."
       - alert: QueueBoxDestinationDown
@@ -131,7 +131,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdestinationdown
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxdestinationdown
           summary: "Destination {{ $labels.destination }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} takes nothing"
           description: "Its messages wait in the outbox; the Destination's condition Delivering says why."
       - alert: QueueBoxBreakerOpen
@@ -139,7 +139,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxbreakeropen
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxbreakeropen
           summary: "The breaker of destination {{ $labels.destination }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} stays open"
       - alert: QueueBoxManyFailures
         expr: |
@@ -148,7 +148,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxmanyfailures
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxmanyfailures
           summary: "{{ $value | humanizePercentage }} of the attempts at {{ $labels.destination }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} fail"
       - alert: QueueBoxNoSubscribers
         expr: |
@@ -157,7 +157,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxnosubscribers
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxnosubscribers
           summary: "No message for {{ $labels.destination }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} finds a subscriber"
       - alert: QueueBoxClaimsLost
         expr: |
@@ -167,7 +167,7 @@ groups:
           ) > 0
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxclaimslost
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxclaimslost
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} lost claims; some messages may have been sent twice"
           description: "A publish took longer than outbox.claimTimeout while the database was away, or a worker was stopped hard."
       - alert: QueueBoxCrashes
@@ -178,7 +178,7 @@ groups:
           ) > 5
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxcrashes
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxcrashes
           summary: "Workers of Relay {{ $labels.relay }} in {{ $labels.namespace }} keep ending in the middle of messages"
   - name: queuebox-inbox
     rules:
@@ -187,7 +187,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxsourcedown
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxsourcedown
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} receives nothing"
       - alert: QueueBoxSourceGap
         expr: |
@@ -197,7 +197,7 @@ groups:
           ) > 0
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxsourcegap
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxsourcegap
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} may have missed messages"
           description: "The broker no longer had the place where the source left off. The log of the workers says where it went on."
       - alert: QueueBoxWebhooksRejected
@@ -208,7 +208,7 @@ groups:
           ) > 0
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxwebhooksrejected
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxwebhooksrejected
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} rejects webhooks with {{ $labels.status }}"
           description: "Many senders don't repeat them. `{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` or the log names the reason."
       - alert: QueueBoxWebhooksGivenUp
@@ -219,7 +219,7 @@ groups:
           ) > 0
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxwebhooksgivenup
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxwebhooksgivenup
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} could not store webhooks"
           description: "`{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names the period that the sender must redeliver."
       - alert: QueueBoxDoubtfulRepeats
@@ -230,7 +230,7 @@ groups:
           ) > 0
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdoubtfulrepeats
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxdoubtfulrepeats
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} gets messages with a known key that may be new events"
           description: "They are kept, but not delivered. `{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` names the fields that differ. Choose a key that differs for each event and replay the code doubtful_repeat, or set trustIdempotencyKey."
       - alert: QueueBoxSourceSilent
@@ -240,7 +240,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxsourcesilent
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxsourcesilent
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has received nothing for {{ $value | humanizeDuration }}"
           description: "That is more than its maxSilence. Check that the sender still sends, and to this address."
       # It compares the lowest values, so that bursts that are worked off do not count.
@@ -253,7 +253,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxsourcelaggrows
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxsourcelaggrows
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} falls behind its broker, where {{ $value }} messages wait"
           description: "Messages arrive faster than they are stored. The broker may delete them before they are read."
       - alert: QueueBoxInboxLate
@@ -261,7 +261,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxinboxlate
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxinboxlate
           summary: "A message of source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} waits for {{ $value | humanizeDuration }}"
           description: "Push: it is not forwarded. Pull: no consumer takes it."
       - alert: QueueBoxHandlerStuck
@@ -269,7 +269,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxhandlerstuck
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxhandlerstuck
           summary: "A message of source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has been {{ $labels.state }} for {{ $value | humanizeDuration }}"
           description: "A handler of the application fails, hangs or has died. `{{ if $labels.namespace }}kubectl queuebox explain {{ $labels.relay }} -n {{ $labels.namespace }}{{ else }}queuebox explain -f MANIFESTS{{ end }}` has its error."
       - alert: QueueBoxInboxDeadLetters
@@ -281,14 +281,14 @@ groups:
               or 0 * max by (namespace, relay, source) (queuebox_inbox_source_dead))
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxinboxdeadletters
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxinboxdeadletters
           summary: "Source {{ $labels.source }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has new dead letters"
       - alert: QueueBoxStorageFails
         expr: sum by (namespace, relay) (rate(queuebox_inbox_rejections_total{reason="storage_failed"}[5m])) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxstoragefails
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxstoragefails
           summary: "Relay {{ $labels.relay }} in {{ $labels.namespace }} cannot store what it receives"
           description: "Senders get 500 and repeat; nothing is lost as long as they do."
   - name: queuebox-workers
@@ -298,7 +298,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxdatabasepoolexhausted
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxdatabasepoolexhausted
           summary: "Every worker of Relay {{ $labels.relay }} in {{ $labels.namespace }} waits for database connections"
           description: "Raise database.poolSize, or look for slow statements."
       - alert: QueueBoxRetentionStopped
@@ -307,12 +307,12 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxretentionstopped
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxretentionstopped
           summary: "Retention of table {{ $labels.table }} of Relay {{ $labels.relay }} in {{ $labels.namespace }} has not succeeded for a day, or since its workers started"
       - alert: QueueBoxVersionsDiffer
         expr: count by (namespace, relay) (count by (namespace, relay, version) (queuebox_info)) > 1
         for: 1h
         labels: {severity: warning}
         annotations:
-          runbook_url: https://git.example/queuebox/blob/main/docs/guide/monitoring.md#queueboxversionsdiffer
+          runbook_url: https://git.example/queuebox/blob/main/docs/reference/alerts.md#queueboxversionsdiffer
           summary: "Workers of Relay {{ $labels.relay }} in {{ $labels.namespace }} run different versions for an hour; a rollout is stuck"

@@ -68,12 +68,12 @@ fn alerts_name_real_metrics() {
 
 #[test]
 fn every_alert_has_a_runbook() {
-    let page = read("docs/guide/monitoring.md");
+    let page = read("docs/reference/alerts.md");
     for alert in alerts() {
         let name = alert["alert"].as_str().unwrap();
-        assert!(page.contains(&format!("\n### {name}\n")), "docs/guide/monitoring.md has no section {name}");
+        assert!(page.contains(&format!("\n### {name}\n")), "docs/reference/alerts.md has no section {name}");
         let url = alert["annotations"]["runbook_url"].as_str().unwrap_or_default();
-        assert!(url.ends_with(&format!("/docs/guide/monitoring.md#{}", name.to_lowercase())), "{name}: {url}");
+        assert!(url.ends_with(&format!("/docs/reference/alerts.md#{}", name.to_lowercase())), "{name}: {url}");
     }
 }
 
