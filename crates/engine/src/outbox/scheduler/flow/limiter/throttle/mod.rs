@@ -48,7 +48,7 @@ const COUNTED_SECONDS: (f32, f32) = (2.0, 8.0);
 const BY_LANES: f32 = 0.15;
 /// Each worker may send this many requests a second more. Workers that share a very small limit need that, because
 /// their requests collide by chance.
-const EXTRA_RATE: f32 = 0.04;
+const EXTRA_RATE: f32 = 0.03;
 /// All workers together send at least this many requests a second, or they would never measure anything again.
 const LEAST_RATE: f32 = 0.3;
 /// Timers fire late by up to this time. The requests that are missed meanwhile may start together.
@@ -116,10 +116,23 @@ impl Throttle {
     }
 
     /// When the next request may start, while they are limited.
+    ///
+    /// Each phase earns credit at its own rate. Otherwise, many slow workers would carry the high rate into the low phase,
+    /// whose refusals then hide the limit.
     pub fn next_start(&self) -> Option<Instant> {
-        let (ends, (phase, _)) = (self.limit_ends()?, self.phase());
-        let wait = Duration::from_secs_f32((1.0 - self.credit).max(0.0) / self.rate_in(phase));
-        Some(ends.min(self.updated_at + wait))
+        let limit_ends = self.limit_ends()?;
+        let (mut moment, mut credit) = (self.updated_at, self.credit);
+        while moment < limit_ends {
+            let (phase, phase_ends) = self.fleet.cycle.phase(moment);
+            let rate = self.rate_in(phase);
+            let earned_at = moment + Duration::from_secs_f32((1.0 - credit).max(0.0) / rate);
+            if earned_at <= phase_ends {
+                return Some(earned_at.min(limit_ends));
+            }
+            credit += rate * (phase_ends - moment).as_secs_f32();
+            moment = phase_ends;
+        }
+        Some(limit_ends)
     }
 
     /// What the other workers need to know. A few refusals are not worth a write of the record.

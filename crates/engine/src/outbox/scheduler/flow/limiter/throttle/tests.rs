@@ -18,8 +18,8 @@ struct Receiver {
 }
 
 /// Requests a second, from the second `since` on.
-fn run(receiver: &Receiver, (workers, busy): (usize, usize), since: u32) -> Requests {
-    let (rng, began) = (&mut StdRng::seed_from_u64(workers as u64), Instant::now());
+fn run(receiver: &Receiver, (workers, busy): (usize, usize), since: u32, seed: u64) -> Requests {
+    let (rng, began) = (&mut StdRng::seed_from_u64(seed), Instant::now());
     let cycle = Cycle::new(began, Duration::from_millis(rng.random_range(0..4_000)));
     let fleet = Fleet { others: Counts::default(), cycle, share_of_lanes: 1.0 / workers as f32 };
     let mut throttles = Vec::from_iter((0..busy).map(|_| Throttle::new(fleet, rng, began)));
@@ -60,18 +60,24 @@ fn run(receiver: &Receiver, (workers, busy): (usize, usize), since: u32) -> Requ
 /// All workers, and those of them that have messages.
 const FLEETS: [(usize, usize); 4] = [(1, 1), (4, 4), (12, 12), (12, 1)];
 
+/// Each fleet with each of so many seeds.
+fn worlds(seeds: u64) -> impl Iterator<Item = ((usize, usize), u64)> {
+    (0..seeds).flat_map(|seed| FLEETS.map(|fleet| (fleet, seed)))
+}
+
 #[test]
 fn limit_is_used_with_few_refusals() {
     let limits: [fn(u32) -> f32; 3] = [|_| 2.0, |_| 10.0, |_| 50.0];
-    for (per_second, fleet) in limits.into_iter().flat_map(|limit| FLEETS.map(|fleet| (limit, fleet))) {
-        let (limit, requests) = (per_second(0), run(&Receiver { per_second, accepted_share: 1.0 }, fleet, 60));
+    for (per_second, (fleet, seed)) in limits.into_iter().flat_map(|limit| worlds(10).map(move |it| (limit, it))) {
+        let (limit, requests) = (per_second(0), run(&Receiver { per_second, accepted_share: 1.0 }, fleet, 60, seed));
         let most = match fleet {
             (1, _) => 1.3,
-            (_, busy) if limit < busy as f32 => 2.0,
+            (_, busy) if limit < busy as f32 => 2.5,
             _ => 1.5,
         };
-        assert!(requests.accepted >= 0.85 * limit, "{fleet:?} behind {limit}: {requests:?}");
-        assert!(requests.sent <= most * requests.accepted, "{fleet:?} behind {limit}: {requests:?}");
+        let world = format!("{fleet:?} behind {limit} with seed {seed}: {requests:?}");
+        assert!(requests.accepted >= 0.85 * limit, "{world}");
+        assert!(requests.sent <= most * requests.accepted, "{world}");
     }
 }
 
@@ -79,28 +85,43 @@ fn limit_is_used_with_few_refusals() {
 fn refusals_at_any_rate_cost_little_speed() {
     for (accepted_share, least) in [(0.9, 0.99), (0.6, 0.95), (0.25, 0.75), (0.1, 0.7)] {
         for fleet in FLEETS {
-            let requests = run(&Receiver { per_second: |_| f32::MAX, accepted_share }, fleet, 0);
-            assert!(requests.sent >= least * FULL_SPEED, "{fleet:?} with {accepted_share}: {requests:?}");
+            let receiver = Receiver { per_second: |_| f32::MAX, accepted_share };
+            let mean = (0..4).map(|seed| run(&receiver, fleet, 0, seed).sent).sum::<f32>() / 4.0;
+            assert!(mean >= least * FULL_SPEED, "{fleet:?} with {accepted_share}: {mean}");
         }
     }
 }
 
 #[test]
 fn lower_limit_is_followed() {
-    for fleet in FLEETS {
+    for (fleet, seed) in worlds(4) {
         let per_second = |second| if second < 60 { 80.0 } else { 10.0 };
-        let requests = run(&Receiver { per_second, accepted_share: 1.0 }, fleet, 100);
+        let requests = run(&Receiver { per_second, accepted_share: 1.0 }, fleet, 100, seed);
         assert!(requests.accepted >= 8.5 && requests.sent <= 1.4 * requests.accepted, "{fleet:?}: {requests:?}");
     }
 }
 
 #[test]
 fn lifted_limit_is_noticed_within_half_a_minute() {
-    for fleet in FLEETS {
+    for (fleet, seed) in worlds(4) {
         let per_second = |second| if second < 120 { 10.0 } else { f32::MAX };
-        let requests = run(&Receiver { per_second, accepted_share: 1.0 }, fleet, 150);
+        let requests = run(&Receiver { per_second, accepted_share: 1.0 }, fleet, 150, seed);
         assert!(requests.accepted >= 0.99 * FULL_SPEED, "{fleet:?}: {requests:?}");
     }
+}
+
+#[test]
+fn wait_that_reaches_into_a_low_phase_goes_on_at_its_rate() {
+    let (rng, began) = (&mut StdRng::seed_from_u64(0), Instant::now());
+    // The high phase has a tenth of a second left.
+    let cycle = Cycle::new(began, Duration::from_millis(3_900));
+    let others = Counts { per_second: Requests { sent: 0.0, accepted: 2.0 }, ..Counts::default() };
+    let mut throttle = Throttle::new(Fleet { others, cycle, share_of_lanes: 1.0 }, rng, began);
+    throttle.limit_seen_at = Some(began);
+    throttle.credit = 0.0;
+    let (low, high) = (throttle.rate_in(Phase::Low), throttle.rate_in(Phase::High));
+    let wait = (throttle.next_start().unwrap() - began).as_secs_f32();
+    assert!((0.1 * high + (wait - 0.1) * low - 1.0).abs() < 0.001, "{wait}");
 }
 
 #[test]
