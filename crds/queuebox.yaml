@@ -744,98 +744,124 @@ spec:
                         type: object
                         properties:
                           aggregateId:
+                            description: >-
+                              Column with the id of the aggregate, whose messages stay in order. Default
+                              aggregate_id.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           attempt:
+                            description: Column with the number of failed attempts. Default attempt.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           claimToken:
+                            description: Column with the token of the worker that owns the message. Default claim_token.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           claimedAt:
+                            description: Column with the time at which a worker took the message. Default claimed_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           consumption:
+                            description: Column with push or pull. Default consumption.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           contentType:
+                            description: Column with the type of a binary payload. Default content_type.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           correlationId:
+                            description: Column with the correlation id of the request. Default correlation_id.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           crashes:
+                            description: Column with the number of crashes during a delivery. Default crashes.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           createdAt:
+                            description: Column with the time of the insert. Default created_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           eventType:
+                            description: Column with the type of the event. Default event_type.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           headers:
+                            description: Column with the headers, as a JSON object. Default headers.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           id:
+                            description: Column with the UUID of the message. Default id.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           idempotencyKey:
+                            description: Column with the key by which a repeat is recognized. Default idempotency_key.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           lastError:
+                            description: Column with the reason of the last failure. Default last_error.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           leaseExpiresAt:
+                            description: Column with the time at which a worker's claim ends. Default lease_expires_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payload:
+                            description: Column with the JSON payload. Default payload.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payloadBytes:
+                            description: Column with a binary payload. Default payload_bytes.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           processedAt:
+                            description: Column with the time at which the message was finished. Default processed_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           scheduledAt:
+                            description: Column with the time before which the message waits. Default scheduled_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           source:
+                            description: Column with the name of the Source. Default source.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           state:
+                            description: Column with the state, such as pending. Default state.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           topic:
+                            description: Column with the topic, which routes match. Default topic.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           traceParent:
+                            description: Column with the W3C trace context. Default trace_parent.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           updatedAt:
+                            description: "Column with the time of the last change. Default: no such column."
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
@@ -844,102 +870,127 @@ spec:
                         type: object
                         properties:
                           aggregateType:
+                            description: Column with the kind of thing that the message is about. Default aggregate_type.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           attempt:
+                            description: Column with the number of failed attempts. Default attempt.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           claimToken:
+                            description: Column with the token of the worker that owns the message. Default claim_token.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           claimedAt:
+                            description: Column with the time at which a worker took the message. Default claimed_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           contentType:
+                            description: Column with the type of a binary payload. Default content_type.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           crashes:
+                            description: Column with the number of crashes during a delivery. Default crashes.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           createdAt:
+                            description: Column with the time of the insert. Default created_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           destination:
+                            description: Column with the destination of a copy. Default destination.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           failedAttempts:
+                            description: Column with the log of failed attempts. Default failed_attempts.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           firstDueAt:
+                            description: Column with the time at which the message was first due. Default first_due_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           headers:
+                            description: Column with the headers, as a JSON object. Default headers.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           id:
+                            description: Column with the UUID of the message. Default id.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           key:
+                            description: Column with the key, whose messages stay in order. Default key.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           lastError:
+                            description: Column with the reason of the last failure. Default last_error.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           leaseExpiresAt:
+                            description: Column with the time at which a worker's claim ends. Default lease_expires_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           maxAttempts:
+                            description: Column with the message's own limit of attempts. Default max_attempts.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           parentId:
+                            description: Column with the id of a copy's original. Default parent_id.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payload:
+                            description: Column with the JSON payload. Default payload.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           payloadBytes:
+                            description: Column with a binary payload. Default payload_bytes.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           scheduledAt:
+                            description: Column with the time before which the message waits. Default scheduled_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           sequence:
+                            description: Column with the number that orders the messages. Default sequence.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           state:
+                            description: Column with the state, such as pending. Default state.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           topic:
+                            description: Column with the topic, which routes match. Default topic.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           traceParent:
+                            description: Column with the W3C trace context. Default trace_parent.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           updatedAt:
+                            description: Column with the time of the last change. Default updated_at.
                             maxLength: 63
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string

@@ -2,6 +2,7 @@
 
 #![allow(clippy::duplicated_attributes, reason = "each printer column has a name and a type")]
 
+mod columns;
 mod database;
 mod pod;
 mod ports;
@@ -15,7 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-pub use self::{database::*, pod::*, ports::*, service::*, strategy::*, tables::*};
+pub use self::{columns::*, database::*, pod::*, ports::*, service::*, strategy::*, tables::*};
 use super::{common::TransformSpec, status::RelayStatus};
 use crate::{
     crd::{relay_rules, rule},

@@ -122,7 +122,7 @@ impl Page {
                 kind.push_str(", required");
             }
             let description = field.get("description").and_then(Value::as_str).unwrap_or_default();
-            let _ = writeln!(self.text, "| `{name}` | {kind} | {}{} |", escaped(description), plain_fields(field));
+            let _ = writeln!(self.text, "| `{name}` | {kind} | {} |", escaped(description));
         }
         for (place, object) in inner {
             self.section(3, &place, &place, object);
@@ -148,18 +148,6 @@ fn object_in(field: &Value) -> Option<&Value> {
 
 fn is_reference(fields: &Map<String, Value>) -> bool {
     fields.contains_key("secretKeyRef")
-}
-
-/// An object whose fields are all plain strings, such as column names, is described by a list of them.
-fn plain_fields(field: &Value) -> String {
-    let Some(fields) = field.get("properties").and_then(Value::as_object) else { return String::new() };
-    let is_plain =
-        |field: &Value| field.get("type").is_some_and(|kind| kind == "string") && field.get("description").is_none();
-    if is_reference(fields) || !fields.values().all(is_plain) {
-        return String::new();
-    }
-    let names: Vec<String> = fields.keys().map(|name| format!("`{name}`")).collect();
-    format!(" Fields: {}", names.join(", "))
 }
 
 fn type_of(field: &Value, place: Option<&str>) -> String {

@@ -2,15 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use queuebox_core::{
-    settings::{Pooler, TlsMode},
-    tables::{INBOX, OUTBOX, Table, camel_case},
-};
+use queuebox_core::settings::{Pooler, TlsMode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use serde_with::skip_serializing_none;
 
+use super::ColumnMappingSpec;
 use crate::{
     connectors::aws::AwsIamSpec,
     crd::{DATABASES, Rules, exactly_one, rule, together},
@@ -184,33 +181,6 @@ pub struct SqliteSpec {
     /// How long a statement waits while another process writes. Default 5s.
     #[schemars(extend("pattern" = POSITIVE_DURATION_PATTERN))]
     pub busy_timeout: Option<DurationText>,
-}
-
-/// Names of columns that differ from the defaults.
-#[skip_serializing_none]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Default)]
-#[serde(rename_all = "camelCase")]
-pub struct ColumnMappingSpec {
-    /// Columns of the outbox.
-    #[schemars(transform = columns_of(&OUTBOX))]
-    pub outbox: Option<ColumnNames>,
-    /// Columns of the inbox.
-    #[schemars(transform = columns_of(&INBOX))]
-    pub inbox: Option<ColumnNames>,
-}
-
-/// New names of columns, by their default names in camel case.
-pub type ColumnNames = BTreeMap<String, Option<String>>;
-
-/// Gives the schema of [`ColumnNames`] a field for each column of a table, and no others.
-fn columns_of(table: &'static Table) -> impl FnMut(&mut schemars::Schema) {
-    |schema| {
-        let name =
-            json!({"type": ["string", "null"], "minLength": 1, "maxLength": 63, "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"});
-        let fields = table.mappable_columns().map(|column| (camel_case(column.name), name.clone()));
-        schema.insert("properties".to_owned(), fields.collect());
-        schema.remove("additionalProperties");
-    }
 }
 
 /// How idle workers notice new messages.
