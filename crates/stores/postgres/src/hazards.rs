@@ -14,7 +14,7 @@ use queuebox_sql::{
     Condition,
     findings::{ok, warning},
     hazards::{self, SEQUENCE_MARGIN, SEQUENCE_RAISED},
-    takeover::vanishing::{STATISTICS, is_watched},
+    takeover::vanishing::{POSTGRES_STATISTICS, is_watched},
 };
 use sqlx::postgres::PgRow;
 
@@ -96,7 +96,7 @@ SELECT s.seqrelid::regclass::text, has_sequence_privilege(s.seqrelid, 'SELECT'),
  WHERE a.attrelid = to_regclass('{outbox}') AND a.attname = $1::name AND s.seqincrement > 0
    AND has_sequence_privilege(s.seqrelid, 'SELECT, USAGE')";
 
-/// Follows the [`STATISTICS`]. No index has all numbers, so a large table is read only if those look suspicious.
+/// Follows the [`POSTGRES_STATISTICS`]. No index has all numbers, so a large table is read only if those look suspicious.
 const UNSEEN_INSERTS: &str = "
 SELECT n.numbered, s.deleted::bigint
   FROM s, coalesce(pg_sequence_last_value(pg_get_serial_sequence('{outbox}', $1)), 0) AS n(numbered)
@@ -192,7 +192,7 @@ impl PostgresStore {
         if !is_watched(self, &self.names) {
             return Ok(None);
         }
-        let query = self.names.render(&format!("WITH s AS ({STATISTICS}) {UNSEEN_INSERTS}"), &[]);
+        let query = self.names.render(&format!("WITH s AS ({POSTGRES_STATISTICS}) {UNSEEN_INSERTS}"), &[]);
         let rows = self.glance(&query.into(), Args::new().bind(self.names.outbox_column("sequence"))).await?;
         let Some(mut cells) = rows.first().map(RowReader::of) else { return Ok(None) };
         Ok(Some(UnseenInserts { numbered: cells.next()?, deleted: Some(cells.next()?) }))

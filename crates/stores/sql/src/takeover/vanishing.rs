@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// What PostgreSQL has counted in the outbox and its partitions.
-pub const STATISTICS: &str = "
+pub const POSTGRES_STATISTICS: &str = "
 SELECT sum(pg_stat_get_tuples_inserted(t.id)) AS inserted, sum(pg_stat_get_tuples_updated(t.id)) AS updated,
        sum(pg_stat_get_tuples_deleted(t.id)) AS deleted, sum(pg_relation_size(t.id)) AS bytes
   FROM (SELECT relid FROM pg_partition_tree(to_regclass('{outbox}')) UNION SELECT to_regclass('{outbox}')) AS t(id)";
@@ -42,7 +42,7 @@ pub(super) async fn demand_staying_rows<P: Portable>(store: &P, names: &Names, r
 /// A program that marks delivered rows updates them, so those have stayed.
 async fn has_only_deletes(store: &impl Portable) -> Result<bool, Fault> {
     let query = format!(
-        "SELECT {{readable ''}} FROM ({STATISTICS}) s WHERE s.deleted > s.inserted * 0.9 AND s.updated < s.inserted * 0.5"
+        "SELECT {{readable ''}} FROM ({POSTGRES_STATISTICS}) s WHERE s.deleted > s.inserted * 0.9 AND s.updated < s.inserted * 0.5"
     );
     Ok(!portable::texts::<_, 1>(store, &query, &[]).await?.is_empty())
 }
