@@ -201,6 +201,10 @@ async fn an_old_webhook_shows_its_delivery(kind: Kind) {
     world.db.wait_states("outbox", &[("sent", 16_385)]).await;
     for query in ["q=%20gh-1%20", "state=done&source=pay&destination=receiver&by=filters"] {
         browser.open(&worker.management_url(&format!("/console/messages?{query}"))).await;
+        // A page with something to show waits only briefly for a search of the whole table.
+        if browser.text().await.contains("Search all messages for this key") {
+            browser.press("Search all messages for this key").await;
+        }
         browser.sees("Delivered").await;
     }
     world.finish().await;

@@ -62,12 +62,7 @@ async fn webhook_answers_match_the_table() {
 #[tokio::test]
 async fn refusals_before_the_intake_match_the_table() {
     let intake = Memory::storing();
-    let config = DataPortConfig {
-        body_bytes_max: 100,
-        body_timeout: Duration::from_millis(200),
-        budget: ByteBudget::new(50),
-        ..DataPortConfig::default()
-    };
+    let config = DataPortConfig { body_bytes_max: 100, budget: ByteBudget::new(50), ..DataPortConfig::default() };
     let port = Port::start(config.clone(), source(), intake.clone()).await;
 
     let too_large = r#"{"error":"Request body exceeds 100 bytes"}"#;
@@ -78,8 +73,14 @@ async fn refusals_before_the_intake_match_the_table() {
     assert_answer(&port.send(format!("{chunked}65\r\n{}\r\n0\r\n\r\n", "x".repeat(101))).await, 413, too_large);
 
     let late = r#"{"error":"Request body was not received in time"}"#;
-    assert_answer(&port.send("POST /inbox/orders HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{").await, 408, late);
-    assert_answer(&port.send(format!("{chunked}1\r\n{{\r\n")).await, 408, late);
+    let impatient = DataPortConfig { body_timeout: Duration::from_millis(200), ..config.clone() };
+    let impatient = Port::start(impatient, source(), intake.clone()).await;
+    assert_answer(
+        &impatient.send("POST /inbox/orders HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{").await,
+        408,
+        late,
+    );
+    assert_answer(&impatient.send(format!("{chunked}1\r\n{{\r\n")).await, 408, late);
 
     let encoded = r#"{"error":"Content-Encoding is not supported"}"#;
     assert_answer(&port.post(&[("Content-Encoding", "gzip, gzip")], "x").await, 415, encoded);
@@ -267,7 +268,7 @@ async fn rate_limit_answers_429() {
 #[tokio::test]
 async fn body_limit() {
     let intake = Memory::storing();
-    let config = DataPortConfig { body_timeout: Duration::from_millis(500), ..DataPortConfig::default() };
+    let config = DataPortConfig::default();
     let budget = config.budget.clone();
     let port = Port::start(config, source(), intake.clone()).await;
     let chunked = |sizes: &[usize]| {
@@ -307,23 +308,33 @@ async fn body_limit() {
     client.try_write(digits).await;
     let reply = client.reply().await;
     assert!(reply.is_none_or(|reply| reply.status == 400));
+    assert_eq!((intake.count(), budget.used()), (2, 0), "no refused body is stored or held");
+}
 
-    // A slow upload is cut at the body time-out, and others go on meanwhile.
+#[tokio::test]
+async fn a_slow_upload_is_cut_at_the_body_timeout() {
+    let intake = Memory::storing();
+    let config = DataPortConfig { body_timeout: Duration::from_millis(500), ..DataPortConfig::default() };
+    let budget = config.budget.clone();
+    let port = Port::start(config, source(), intake.clone()).await;
+
+    // Other requests go on meanwhile.
     let mut slow = port.connect().await;
     slow.write("POST /inbox/orders HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\n{").await;
     assert_eq!(port.post(&[], "{}").await.status, 202);
     assert_eq!(slow.reply().await.unwrap().status, 408);
 
-    // So is one that keeps sending one byte at a time.
+    // It doesn't help to keep sending one byte at a time.
     let mut drip = port.connect().await;
+    let began = std::time::Instant::now();
     drip.write("POST /inbox/orders HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n{").await;
     let mut drops = 0;
     while drops < 1_000 && drip.try_write(" ").await {
         drops += 1;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    assert!((10..1_000).contains(&drops), "cut after {drops} drops");
-    assert_eq!((intake.count(), budget.used()), (3, 0), "no refused body is stored or held");
+    assert!((1..1_000).contains(&drops) && began.elapsed() >= Duration::from_millis(500), "cut after {drops} drops");
+    assert_eq!((intake.count(), budget.used()), (1, 0), "no refused body is stored or held");
 }
 
 #[tokio::test]
