@@ -91,7 +91,7 @@ metrics! {
     SOURCE_DEAD = "queuebox_inbox_source_dead" "gauge" ["source"] "Dead letters of the inbox, without cancelled messages and doubtful repeats";
     PULL_MESSAGES = "queuebox_inbox_pull_messages" "gauge" ["source", "state"] "Messages of a pull Source that are due, scheduled, running, retrying, abandoned or held";
     PULL_OLDEST = "queuebox_inbox_pull_oldest_age_seconds" "gauge" ["source", "state"] "Longest time that a message of a pull Source has been in this state";
-    SOURCE_UP = "queuebox_source_up" "gauge" ["source"] "1 = receiving. 0 = down, stalled, paused or without its secret";
+    SOURCE_UP = "queuebox_source_up" "gauge" ["source"] "1 = receiving. 0 = down, stuck, paused or without its secret";
     CAUSE = "queuebox_cause" "gauge" ["kind", "name"] "1 for each cause that keeps messages from moving, with its Source or Destination";
     TRIGGERS_BROKEN = "queuebox_triggers_broken" "gauge" [] "Published tables whose triggers are gone or no longer fit them";
     CLEANUP_DELETED = "queuebox_cleanup_messages_deleted_total" "counter" ["table"] "Finished messages that were deleted";
