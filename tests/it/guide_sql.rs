@@ -406,7 +406,8 @@ async fn a_table_is_not_published_without_the_right_to_create_in_its_schema_on_p
 #[tokio::test]
 async fn publishing_as_documented_on_mysql() {
     // The tests of the store run the query for the costs.
-    let [relay, order, grant, both_forms, _costs] = sql(&read_page("mysql.md"));
+    let [relay, order, grant] = sql(&read_page("mysql.md"));
+    let [both_forms, _costs] = sql(&read_page("databases.md"));
     let server = testkit::mysql().await;
     let shop = server.fresh_database_name().await;
     let name = format!("{shop}_queuebox");

@@ -120,7 +120,7 @@ async fn act_as(worker: &Worker, sender: &Value, requests: &Value) {
 async fn every_example_receives_its_sender_and_satisfies_its_handler_on_postgres() {
     let senders: BTreeMap<String, Value> =
         serde_saphyr::from_str(&read("tests/it/scenarios/sender_examples.yaml")).unwrap();
-    let (examples, guide) = (examples(), read("docs/guide/webhooks.md"));
+    let (examples, guide) = (examples(), read("docs/reference/senders.md"));
     assert_eq!(Vec::from_iter(examples.keys()), Vec::from_iter(senders.keys()));
     let signed = python("sender_examples.py", &[&json!(senders).to_string()]).await;
     let world = world_of(Kind::Postgres, &Vec::from_iter(examples.values().cloned()), &signed).await;

@@ -50,7 +50,7 @@ async fn on_mariadb() {
 async fn the_query_of_the_guide_finds_our_statements_on_private_mysql_8_0() {
     let w = world(queuebox_testkit::private_mysql_version("8.0").await).await;
     w.store.pauses().await.unwrap();
-    let query = statements("mysql.md", "user_variables_by_thread").join(" ");
+    let query = statements("../reference/databases.md", "user_variables_by_thread").join(" ");
     let rows = w.h.query(&format!("SELECT sql_text FROM ({}) costs", query.trim_end_matches(';'))).await;
     assert!(rows.iter().any(|row| row[0].as_deref().unwrap().contains("queuebox_pause")), "{rows:?}");
 }
