@@ -5483,9 +5483,7 @@ spec:
                     - Bytes
                     type: string
                   keyTemplate:
-                    description: >-
-                      Template for the record key, with the placeholders key and topic. Default {{
-                      key }}.
+                    description: Template for the record key. Default {{ key }}.
                     maxLength: 16384
                     type: string
                   partitioner:
@@ -9546,7 +9544,7 @@ spec:
                 - queueName
                 type: object
               relayRef:
-                description: The Relay that stores the messages. Immutable.
+                description: The Relay that stores the messages.
                 properties:
                   name:
                     description: Name of the object.

@@ -1182,9 +1182,7 @@ spec:
                     - Bytes
                     type: string
                   keyTemplate:
-                    description: >-
-                      Template for the record key, with the placeholders key and topic. Default {{ "{{" }}
-                      key }}.
+                    description: Template for the record key. Default {{ "{{" }} key }}.
                     maxLength: 16384
                     type: string
                   partitioner:

@@ -2746,7 +2746,7 @@ spec:
                 - queueName
                 type: object
               relayRef:
-                description: The Relay that stores the messages. Immutable.
+                description: The Relay that stores the messages.
                 properties:
                   name:
                     description: Name of the object.

@@ -46,7 +46,7 @@ pub struct KafkaDestinationSpec {
     pub topic_from: Option<Column>,
     /// Lets the broker create a topic that does not exist, if it has auto.create.topics.enable. Default true.
     pub allow_auto_create_topics: Option<bool>,
-    /// Template for the record key, with the placeholders key and topic. Default {{ key }}.
+    /// Template for the record key. Default {{ key }}.
     #[schemars(length(max = 16384))]
     pub key_template: Option<String>,
     /// Form of the record key: Text, Int32 or Int64 (big-endian, as Java writes them), or Bytes, which decodes a key that

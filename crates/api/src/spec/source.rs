@@ -43,7 +43,7 @@ use crate::{
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = source_rules()))]
 pub struct SourceSpec {
-    /// The Relay that stores the messages. Immutable.
+    /// The Relay that stores the messages.
     pub relay_ref: NameRef,
     /// Stops receiving. Default false.
     pub paused: Option<bool>,
