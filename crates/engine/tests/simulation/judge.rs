@@ -5,7 +5,7 @@
 
 use crate::{
     invariants::without_panics,
-    store::take_fingerprint,
+    store::with_calls,
     tiers::{Tier, setting},
 };
 
@@ -87,10 +87,10 @@ pub fn judge_seeds_by(bar: Bar, tier: Tier, count: u64, judge: impl Fn(u64) -> R
 
 /// Runs a world twice, and demands the same statements at the same times.
 pub fn twice<T>(world: impl Fn() -> T) -> T {
-    take_fingerprint();
-    let (_, first) = (world(), take_fingerprint());
-    let (result, second) = (world(), take_fingerprint());
-    assert_eq!(first, second, "the world does not repeat");
+    let (_, first) = with_calls(&world);
+    let (result, second) = with_calls(&world);
+    let difference = first.iter().zip(&second).find(|(one, other)| one != other);
+    assert_eq!((difference, first.len()), (None, second.len()), "the world does not repeat");
     result
 }
 

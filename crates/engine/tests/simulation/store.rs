@@ -1,7 +1,7 @@
 //! The store port of one worker: the shared database, reached over a line on which requests and replies get lost.
 
 use std::{
-    cell::Cell,
+    cell::RefCell,
     collections::{HashMap, HashSet},
     hash::{BuildHasher, Hash},
     sync::{
@@ -47,13 +47,23 @@ pub const UNREADABLE: &str = "a.unreadable";
 /// For each message that a worker read, what stood before it in its queue.
 pub type Ahead = Arc<Mutex<HashMap<Uuid, Vec<Uuid>>>>;
 
+/// The time of a call to the store, the seed of its worker, and its kind.
+pub type Call = (i64, u64, &'static str);
+
 thread_local! {
-    /// A digest of the calls of all workers and their times. All workers of a world run on the thread of their test.
-    static FINGERPRINT: Cell<u64> = const { Cell::new(0) };
+    /// The calls of all workers, while they are recorded. All workers of a world run on the thread of their test.
+    static CALLS: RefCell<Option<Vec<Call>>> = const { RefCell::new(None) };
 }
 
-pub fn take_fingerprint() -> u64 {
-    FINGERPRINT.take()
+/// Runs a world, and returns its calls too.
+///
+/// They are sorted, because tokio wakes the tasks that watch one value in a random order, within one instant.
+pub fn with_calls<T>(world: impl Fn() -> T) -> (T, Vec<Call>) {
+    CALLS.set(Some(Vec::new()));
+    let result = world();
+    let mut calls = CALLS.take().unwrap();
+    calls.sort_unstable();
+    (result, calls)
 }
 
 /// A generator that shares no numbers with those of other seeds.
@@ -232,7 +242,11 @@ impl Line {
         kind: &'static str,
         work: impl Fn(&Database) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        FINGERPRINT.set(FixedState::default().hash_one((FINGERPRINT.get(), kind, self.seed, self.database.now())));
+        CALLS.with_borrow_mut(|calls| {
+            if let Some(calls) = calls {
+                calls.push((self.database.now(), self.seed, kind));
+            }
+        });
         *self.calls.lock().unwrap() += 1;
         self.pause(kind).await;
         if self.database.is_away.load(Ordering::SeqCst) || self.strikes(kind, self.weather.lost_request) {
