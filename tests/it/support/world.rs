@@ -128,6 +128,13 @@ impl World {
         self
     }
 
+    /// Adds a Source or Destination with exactly this `spec`.
+    #[cfg(feature = "all")]
+    pub fn with_object(mut self, kind: &'static str, name: &str, spec: Value) -> Self {
+        self.others.insert((kind, name.to_owned()), spec);
+        self
+    }
+
     /// Gives a Source another name, and changes nothing else.
     pub fn rename_source(mut self, old: &str, new: &str) -> Self {
         let spec = self.others.remove(&("Source", old.to_owned())).unwrap();

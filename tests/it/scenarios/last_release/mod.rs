@@ -1,5 +1,7 @@
 //! Workers of the last release and of this one run together, for the time of a rollout.
 
+mod manifests;
+
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
