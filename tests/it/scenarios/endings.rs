@@ -83,7 +83,9 @@ async fn a_filter_selects_the_same_rows_in_list_export_and_replay_on_sqlite() {
     world.start().await;
     world.db.wait_row(OPEN, |row| row["n"] == 0).await;
     let world = world.relay(json!({ "routes": [
-        { "topics": ["one"], "when": "n = 2", "destinations": ["second"] }, { "topics": ["**"], "destinations": ["receiver"] },
+        { "topics": ["both"], "destinations": ["receiver", "second"] },
+        { "topics": ["one"], "when": "n = 2", "destinations": ["second"] },
+        { "topics": ["**"], "destinations": ["receiver"] },
     ] }));
     for (filter, expected) in [("--topic both", 2), ("--topic one --destination second", 1)] {
         let command = |verb: &str| format!("dead-letters {verb} --state sent {filter}");
