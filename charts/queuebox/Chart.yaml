@@ -3,8 +3,8 @@ name: queuebox
 description: Transactional outbox and inbox for SQL databases. Operator and CRDs.
 type: application
 # The chart and the program are released together, under one version.
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">=1.29.0-0"
 home: https://git.example/queuebox
 sources:

@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.queuebox</groupId>
   <artifactId>queuebox-parent</artifactId>
-  <version>0.3.0</version>
+  <version>0.4.0</version>
   <packaging>pom</packaging>
   <url>https://git.example/queuebox</url>
   <licenses>

@@ -1,6 +1,6 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <parent><groupId>io.queuebox</groupId><artifactId>queuebox-parent</artifactId><version>0.3.0</version></parent>
+  <parent><groupId>io.queuebox</groupId><artifactId>queuebox-parent</artifactId><version>0.4.0</version></parent>
   <artifactId>queuebox-inbox</artifactId>
   <description>Handle QueueBox inbox messages exactly once, and publish through its transactional outbox</description>
 

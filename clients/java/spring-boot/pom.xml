@@ -1,6 +1,6 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <parent><groupId>io.queuebox</groupId><artifactId>queuebox-parent</artifactId><version>0.3.0</version></parent>
+  <parent><groupId>io.queuebox</groupId><artifactId>queuebox-parent</artifactId><version>0.4.0</version></parent>
   <artifactId>queuebox-spring-boot</artifactId>
   <description>QueueBox handlers as beans, in Spring's transactions</description>
 

@@ -1,6 +1,6 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <parent><groupId>io.queuebox</groupId><artifactId>queuebox-parent</artifactId><version>0.3.0</version></parent>
+  <parent><groupId>io.queuebox</groupId><artifactId>queuebox-parent</artifactId><version>0.4.0</version></parent>
   <artifactId>queuebox-tests</artifactId>
   <description>The tests of both modules, and the worker program of the contract tests</description>
 
