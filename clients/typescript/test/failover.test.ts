@@ -97,6 +97,7 @@ suite("fail-over", { concurrency: 18 }, () => {
     await worker.stop();
   };
   testEach("44 a worker closes a connection that falls silent at BEGIN", ["postgresql"], closesAt(/begin/i));
+  testEach("44 a worker closes a connection that falls silent after the commit", ["mysql"], closesAt(/DO RELEASE_LOCK/, /INSERT INTO effects/));
   // The check is the message Sync alone.
   testEach("44 a worker closes a connection that falls silent when sqlx checks it after a claim", [], closesAt(/^S.{4}$/, /SKIP LOCKED/), { rust: ["postgresql"] });
 

@@ -24,8 +24,9 @@ class Deadline:
 
     @property
     def is_running(self) -> bool:
-        # A framework may run hooks after the commit.
-        return not self._is_paused and not (self.tx and self.tx.committed_at)
+        # A framework may run hooks after the commit and the worker's last statement.
+        is_in_hooks = self.tx and self.tx.committed_at and not self.tx.last_statement
+        return not self._is_paused and not is_in_hooks
 
     @contextmanager
     def paused(self) -> Iterator[None]:

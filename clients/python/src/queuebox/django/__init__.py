@@ -105,15 +105,19 @@ class _Transaction(Transaction[BaseDatabaseWrapper]):
 
     def finish(self) -> None:
         """Leaves the connection as its next user expects it, after the end of the transaction."""
-        statement, self.last_statement = self.last_statement, None
-        if self._connection.connection is not self.driver:
-            return
+        try:
+            if self._connection.connection is self.driver:
+                self._reset_connection()
+        finally:
+            self.last_statement = None
+
+    def _reset_connection(self) -> None:
         if self._is_discarded and self._connection.vendor == "sqlite":
             # Django never closes a database that is in memory.
             self.driver.execute("PRAGMA query_only = OFF")
         elif self._is_discarded:
             self._connection.close()
-        elif statement:
+        elif statement := self.last_statement:
             try:
                 with closing(self.driver.cursor()) as cursor:
                     cursor.execute(pyformat(statement[0]), statement[1])
