@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::{
     brokers::{Broker, BrokerKind, Line, Message},
     docs::blocks,
-    support::{Kind, OutboxRow, PATIENCE, World, merge, number},
+    support::{Kind, OutboxRow, PATIENCE, Worker, World, merge, number},
 };
 
 const BROKERS: [(&str, BrokerKind); 3] =
@@ -118,39 +118,13 @@ impl Manifests {
     /// Delivers a message through the first route, and sends one to each Source.
     async fn run(&self) {
         println!("running {}", self.origin);
-        let mut world = World::on(Kind::Postgres).await.env("SECRET", "whsec_c2lnbmluZy1rZXktb2YtdGhlLXRlc3Q=");
-        let migrate =
-            Process::program(testkit::last_release()).args(["migrate", "-f"]).arg(world.write_manifests(1, 2));
-        let (status, _, log) = migrate.env("DATABASE_URL", &world.db.address).run(PATIENCE).await;
-        assert!(status.success(), "{log}");
-
         let mut relay = with_test_secrets(self.of_kind("Relay").next().unwrap().1);
         merge(&mut relay, json!({"database": null, "pod": null, "admin": null, "http": null}));
         let pattern = relay.pointer("/routes/0/topics/0").map_or("**", |it| it.as_str().unwrap());
         let topic = pattern.replace("**", "created").replace('*', "created");
-        world = world.relay(relay);
-        let mut outlets = Vec::new();
-        for (name, spec) in self.of_kind("Destination") {
-            let mut spec = with_test_secrets(spec);
-            if let Some(url) = spec.pointer_mut("/http/url") {
-                *url = json!(world.receiver.url());
-            }
-            if let Some(line) = line_for(&spec).await {
-                merge(&mut spec, line.as_destination());
-                outlets.push(line);
-            }
-            world = world.with_object("Destination", name, spec);
-        }
-        let mut inlets = Vec::new();
-        for (name, spec) in self.of_kind("Source") {
-            let mut spec = with_test_secrets(spec);
-            spec["relayRef"] = json!({"name": "shop"});
-            if let Some(line) = line_for(&spec).await {
-                merge(&mut spec, line.as_source());
-                inlets.push(line);
-            }
-            world = world.with_object("Source", name, spec);
-        }
+        let world = with_released_tables().await.relay(relay);
+        let (world, outlets) = self.add_destinations(world).await;
+        let (world, inlets) = self.add_sources(world).await;
         let has_endpoints = self.of_kind("Destination").any(|(_, it)| it.pointer("/http/endpointsFrom").is_some());
         if has_endpoints {
             world.psql(&world.printed(&["generate", "endpoints"]).await).await.unwrap();
@@ -165,6 +139,46 @@ impl Manifests {
         } else if !has_endpoints {
             world.receiver.wait_for(1, PATIENCE).await;
         }
+        let stored = self.send_to_sources(&worker, &inlets).await;
+        let received = "SELECT count(*) AS n FROM inbox WHERE state <> 'dead'";
+        world.db.wait_row(received, |row| number(row, "n") == stored).await;
+        world.finish().await;
+    }
+
+    /// Also returns the lines of those that send to a broker.
+    async fn add_destinations(&self, mut world: World) -> (World, Vec<Line>) {
+        let mut lines = Vec::new();
+        for (name, spec) in self.of_kind("Destination") {
+            let mut spec = with_test_secrets(spec);
+            if let Some(url) = spec.pointer_mut("/http/url") {
+                *url = json!(world.receiver.url());
+            }
+            if let Some(line) = line_for(&spec).await {
+                merge(&mut spec, line.as_destination());
+                lines.push(line);
+            }
+            world = world.with_object("Destination", name, spec);
+        }
+        (world, lines)
+    }
+
+    /// Also returns the lines of those that read a broker.
+    async fn add_sources(&self, mut world: World) -> (World, Vec<Line>) {
+        let mut lines = Vec::new();
+        for (name, spec) in self.of_kind("Source") {
+            let mut spec = with_test_secrets(spec);
+            spec["relayRef"] = json!({"name": "shop"});
+            if let Some(line) = line_for(&spec).await {
+                merge(&mut spec, line.as_source());
+                lines.push(line);
+            }
+            world = world.with_object("Source", name, spec);
+        }
+        (world, lines)
+    }
+
+    /// Sends a message without a login to each Source, and returns how many must be stored.
+    async fn send_to_sources(&self, worker: &Worker, inlets: &[Line]) -> i64 {
         let mut stored = 0;
         for (_, spec) in self.of_kind("Source").filter(|(_, spec)| spec.get("http").is_some()) {
             let response = worker.post(&spec["http"]["path"].as_str().unwrap()[1..], PAYLOAD).await;
@@ -172,14 +186,21 @@ impl Manifests {
             assert_eq!(response.status, if is_open { 202 } else { 401 }, "{}", response.body);
             stored += i64::from(is_open);
         }
-        for line in &inlets {
+        for line in inlets {
             line.publish(&[Message::new(PAYLOAD)]).await;
             stored += 1;
         }
-        let received = "SELECT count(*) AS n FROM inbox WHERE state <> 'dead'";
-        world.db.wait_row(received, |row| number(row, "n") == stored).await;
-        world.finish().await;
+        stored
     }
+}
+
+/// A world whose tables the last release has made.
+async fn with_released_tables() -> World {
+    let world = World::on(Kind::Postgres).await.env("SECRET", "whsec_c2lnbmluZy1rZXktb2YtdGhlLXRlc3Q=");
+    let migrate = Process::program(testkit::last_release()).args(["migrate", "-f"]).arg(world.write_manifests(1, 2));
+    let (status, _, log) = migrate.env("DATABASE_URL", &world.db.address).run(PATIENCE).await;
+    assert!(status.success(), "{log}");
+    world
 }
 
 /// A new topic, stream or queue of the broker that a spec names.
