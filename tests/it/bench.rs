@@ -27,6 +27,15 @@ async fn bench_prints_the_documented_json() {
     assert!(stderr.contains("unsupported value"), "{stderr}");
 }
 
+#[tokio::test]
+async fn bench_needs_no_setting_of_pgbouncer() {
+    let pooler = testkit::pgbouncer(&testkit::postgres().await, testkit::PoolMode::Transaction).await;
+    let url = pooler.url_of("postgres");
+    let words = ["bench", "--suite", "backlog,forward", "--messages", "90", "--database-url", &url];
+    let (status, stdout, stderr) = Process::queuebox(words).run(PATIENCE * 3).await;
+    assert!(status.success() && stdout.contains("forward"), "{stdout}{stderr}");
+}
+
 /// A suite fails by itself if a message is missing, repeated or out of order.
 #[tokio::test]
 async fn bench_measures_a_worker_process_under_each_workload() {

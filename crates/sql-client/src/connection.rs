@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use queuebox_sqlserver::SqlServerConfig;
 use sqlx::{
     AssertSqlSafe, Connection as _, Executor as _, MySqlConnection, PgConnection, Row as _, SqliteConnection,
+    postgres::PgConnectOptions,
     sqlite::{SqliteConnectOptions, SqliteJournalMode},
 };
 use tiberius::ColumnData;
@@ -71,12 +72,17 @@ macro_rules! call {
     };
 }
 
+/// Reads a URL of PostgreSQL. The result lacks the driver's start-up parameter that PgBouncer refuses by default.
+pub fn postgres_options(url: &str) -> Result<PgConnectOptions> {
+    Ok(url.parse::<PgConnectOptions>()?.extra_float_digits(None))
+}
+
 impl Connection {
     /// Opens `sqlite:PATH`, `postgres://…`, `mysql://…` or `sqlserver://…`. A missing SQLite file is created.
     pub fn open(url: &str) -> Call<'_, Self> {
         Box::pin(async move {
             Ok(match Kind::of(url).context("unknown kind of database")? {
-                Kind::Postgres => Self::Postgres(PgConnection::connect(url).await?),
+                Kind::Postgres => Self::Postgres(PgConnection::connect_with(&postgres_options(url)?).await?),
                 Kind::Mysql => Self::Mysql(MySqlConnection::connect(url).await?),
                 Kind::SqlServer => {
                     let connected = queuebox_sqlserver::connect(SqlServerConfig::from_url(url)?).await;

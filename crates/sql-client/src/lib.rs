@@ -8,7 +8,7 @@ mod kind;
 mod pool;
 
 pub use self::{
-    connection::{Bound, Connection, Row, is_deadlock},
+    connection::{Bound, Connection, Row, is_deadlock, postgres_options},
     kind::Kind,
     pool::{Pool, PoolOptions, Transaction},
 };

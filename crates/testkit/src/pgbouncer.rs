@@ -54,13 +54,19 @@ impl Peer for State {
     }
 }
 
-/// Starts a pooler in front of `postgres`.
+/// Starts a pooler in front of `postgres`. As by default, it refuses start-up parameters that it does not know.
 pub async fn pgbouncer(postgres: &Postgres, mode: PoolMode) -> PgBouncer {
-    pgbouncer_with(postgres, mode, 20).await
+    start(postgres, mode, String::new()).await
 }
 
-/// [`pgbouncer`] with this many connections to the server for each database and user.
+/// [`pgbouncer`] with this many connections to the server for each database and user. It drops start-up parameters
+/// silently instead, as many installations do.
 pub async fn pgbouncer_with(postgres: &Postgres, mode: PoolMode, pool_size: u32) -> PgBouncer {
+    let settings = format!("default_pool_size = {pool_size}\nignore_startup_parameters = extra_float_digits,options\n");
+    start(postgres, mode, settings).await
+}
+
+async fn start(postgres: &Postgres, mode: PoolMode, settings: String) -> PgBouncer {
     let behind = postgres.clone();
     let server = blocking(move || {
         Server::private(|folder, _, state: &mut State| {
@@ -71,8 +77,7 @@ pub async fn pgbouncer_with(postgres: &Postgres, mode: PoolMode, pool_size: u32)
             let ini = format!(
                 "[databases]\n* = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {}\n\
                  unix_socket_dir =\npool_mode = {mode}\nauth_type = scram-sha-256\nauth_file = {}\n\
-                 admin_users = {user}\nmax_client_conn = 500\ndefault_pool_size = {pool_size}\n\
-                 ignore_startup_parameters = extra_float_digits,options\n",
+                 admin_users = {user}\nmax_client_conn = 500\n{settings}",
                 behind.port(),
                 state.port,
                 users.display(),

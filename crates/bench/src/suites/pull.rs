@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use queuebox_inbox::{InboxWorker, Message, PgTx};
+use queuebox_sql_client::postgres_options;
 use sqlx::{AssertSqlSafe, Executor, postgres::PgPoolOptions};
 
 use super::{PATIENCE, Spent, Stage, Suite};
@@ -27,7 +28,8 @@ pub async fn pull(stage: &Stage<'_>, suite: Suite, database: &Database) -> anyho
                 now() - ({count} - n) * interval '1 microsecond', jsonb_build_object('n', n, 'fill', repeat(md5(n::text), 14)) \
            FROM generate_series(1, {count}) n"
     );
-    let pool = PgPoolOptions::new().max_connections(HANDLERS + 1).connect(&database.url).await?;
+    let pool =
+        PgPoolOptions::new().max_connections(HANDLERS + 1).connect_with(postgres_options(&database.url)?).await?;
     pool.execute(AssertSqlSafe(fill)).await?;
     pool.execute("VACUUM ANALYZE inbox").await?;
 
