@@ -341,7 +341,8 @@ impl Release {
         assert_eq!(requests_to("/office").len(), 1);
 
         if db.kind != Kind::Mysql {
-            assert!(self.run(&["trigger", "--list"]).await.contains("Publishing"));
+            let state = if db.kind == Kind::Postgres { "parcels: Outdated" } else { "parcels: Publishing" };
+            assert!(self.run(&["trigger", "--list"]).await.contains(state));
             db.execute("INSERT INTO parcels (id, status) VALUES (1, 'packed')").await;
             let change =
                 testkit::eventually("the change", PATIENCE, async || requests_to("/office").into_iter().nth(1)).await;

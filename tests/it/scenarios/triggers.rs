@@ -145,6 +145,7 @@ mod checks;
 mod comparison;
 mod contents;
 mod events;
+mod last_release;
 mod replays;
 mod scripts;
 

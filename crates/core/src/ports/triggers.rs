@@ -58,7 +58,7 @@ pub enum Search {
 pub enum TriggerState {
     /// They match their record.
     Publishing,
-    /// They publish all changes, but their script should be printed again.
+    /// They publish, but their script should be printed again.
     Outdated,
     /// The login or this release cannot check them.
     Unchecked,

@@ -208,6 +208,8 @@ fn trigger_problems(
             if record.events.is_some() { "--map and --header-columns" } else { "--key-from and --key-prefix" };
         problems
             .push((Outdated, format!("its record is gone, so no worker checks its triggers (repeat any {options})")));
+    } else if record.revision < dialect.revision {
+        problems.push((Outdated, "its triggers are from an earlier release, and can miss changes".into()));
     }
     problems
 }

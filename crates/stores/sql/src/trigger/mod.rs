@@ -59,6 +59,8 @@ pub struct Dialect {
     gaps: &'static str,
     /// How the names of a table's triggers end. Events need only the first.
     purposes: &'static [&'static str],
+    /// Rises when the triggers of earlier scripts can miss changes, so that the check asks for a new script.
+    revision: u32,
     is_same_name: fn(&str, &str) -> bool,
     /// What to do about a table that is not found.
     hint: &'static str,

@@ -220,6 +220,7 @@ impl Plan {
             ),
             record: Record {
                 format: if events.is_some() { record::FORMAT_OF_EVENTS } else { record::FORMAT_OF_CHANGES },
+                revision: dialect.revision,
                 table: source.name.clone(),
                 topic_prefix: label.clone(),
                 columns: columns.iter().map(Into::into).collect(),

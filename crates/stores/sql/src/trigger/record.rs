@@ -51,6 +51,8 @@ pub(super) type Row = [String; 3];
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Record {
     pub format: u32,
+    /// That of the [`Dialect`] which has printed the script.
+    pub revision: u32,
     /// The table's name in the catalog, without its schema.
     pub table: String,
     /// The table as the user has named it.

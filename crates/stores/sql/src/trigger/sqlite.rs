@@ -42,6 +42,7 @@ pub const DIALECT: Dialect = Dialect {
     triggers: TRIGGERS,
     gaps: GAPS,
     purposes: &["insert", "update", "delete"],
+    revision: 0,
     is_same_name: str::eq_ignore_ascii_case,
     hint: "it must be in the same file as the outbox",
     new_id: "lower(printf('%s-%s-4%.3s-a%.3s-%s', hex(randomblob(4)), hex(randomblob(2)), hex(randomblob(2)), \

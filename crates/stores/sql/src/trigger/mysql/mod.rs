@@ -66,6 +66,7 @@ pub const DIALECT: Dialect = Dialect {
     triggers: TRIGGERS,
     gaps: GAPS,
     purposes: &["insert", "update", "delete"],
+    revision: 1,
     is_same_name: str::eq_ignore_ascii_case,
     hint: "write NAME or DATABASE.NAME, and grant SELECT on it to the user in the manifest",
     new_id: "UUID()",

@@ -31,6 +31,7 @@ pub const DIALECT: Dialect = Dialect {
     triggers: TRIGGERS,
     gaps: GAPS,
     purposes: &["publish"],
+    revision: 1,
     is_same_name: str::eq,
     hint: "write NAME or SCHEMA.NAME, in the case that the database has",
     new_id: "gen_random_uuid()",
