@@ -159,6 +159,8 @@ mod renames;
 #[cfg(feature = "all")]
 mod repeats;
 #[cfg(feature = "all")]
+mod restore;
+#[cfg(feature = "all")]
 mod rollout;
 #[cfg(feature = "all")]
 mod rotation;
