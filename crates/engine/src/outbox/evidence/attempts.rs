@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use queuebox_core::{Class, Fault, LaneSet, Signal, ports::outbox::FoundRow};
+use queuebox_core::{Class, Fault, Lane, LaneSet, Signal, ports::outbox::FoundRow};
 use tokio::time::Instant;
 
 use super::{Deliveries, Digest, Evidence, Refusal, consensus::Tracker, digest, endings::Endings};
@@ -45,6 +45,8 @@ pub struct Attempts {
 pub struct DestinationAttempts {
     pub delivered_at: Option<Instant>,
     pub failed_at: Option<Instant>,
+    /// That of its latest delivery.
+    lane: Option<Lane>,
     pub receiver: Tracker,
     /// An attempt has got no response since the last check of the connection.
     pub needs_check: bool,
@@ -73,22 +75,32 @@ struct Failures {
     reason: String,
 }
 
+/// Each has the time and the lane of its latest message.
 #[derive(Default)]
-pub struct RecentTopics(foldhash::HashMap<String, Instant>);
+pub struct RecentTopics(foldhash::HashMap<String, (Instant, Lane)>);
 
 impl Attempts {
     pub fn delivered(&mut self, destination: usize, row: &FoundRow, group: Option<&str>, now: Instant) {
         let Some(attempts) = self.destinations.get_mut(destination) else { return };
         (attempts.delivered_at, attempts.failures, attempts.needs_check) = (Some(now), None, false);
         attempts.is_rejected = false;
+        attempts.lane = Some(row.lane);
         attempts.receiver.succeeded();
         attempts.good_lanes.insert(row.lane);
         attempts.bad_lanes.remove(row.lane);
         if let Some(group) = group.filter(|_| !attempts.watched_groups.is_empty()) {
             attempts.watched_groups.entry(digest(group)).and_modify(|has_delivered| *has_delivered = true);
         }
-        self.delivered_topics.add(&row.topic, now);
+        self.delivered_topics.add(row, now);
         self.endings.note_result(row, true);
+    }
+
+    /// The lane of the latest delivery to each destination, and then those of the topics, the newest first.
+    pub fn latest_lanes(&self) -> Vec<Lane> {
+        let of_destinations = self.destinations.iter().filter_map(|it| it.delivered_at.zip(it.lane));
+        let mut lists = [Vec::from_iter(of_destinations), Vec::from_iter(self.delivered_topics.0.values().copied())];
+        lists.iter_mut().for_each(|list| list.sort_unstable_by(|first, second| second.cmp(first)));
+        lists.into_iter().flatten().map(|(_, lane)| lane).collect()
     }
 
     /// Notes the failure of a message that may have failed for another worker before.
@@ -190,16 +202,16 @@ impl DestinationAttempts {
 }
 
 impl RecentTopics {
-    pub fn add(&mut self, topic: &str, now: Instant) {
-        if let Some(seen_at) = self.0.get_mut(topic) {
-            *seen_at = now;
-        } else if self.0.len() < TOPICS_MAX && topic.len() <= TOPIC_BYTES_MAX {
-            self.0.insert(topic.to_owned(), now);
+    pub fn add(&mut self, row: &FoundRow, now: Instant) {
+        if let Some(latest) = self.0.get_mut(&row.topic) {
+            *latest = (now, row.lane);
+        } else if self.0.len() < TOPICS_MAX && row.topic.len() <= TOPIC_BYTES_MAX {
+            self.0.insert(row.topic.clone(), (now, row.lane));
         }
     }
 
     pub fn current(&mut self, now: Instant) -> BTreeSet<String> {
-        self.0.retain(|_, seen_at| now - *seen_at < TOPIC_KEPT_FOR);
+        self.0.retain(|_, (seen_at, _)| now - *seen_at < TOPIC_KEPT_FOR);
         self.0.keys().cloned().collect()
     }
 }

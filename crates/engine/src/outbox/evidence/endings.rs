@@ -76,9 +76,9 @@ impl Endings {
     }
 
     pub fn ended(&mut self, row: &FoundRow, ending: NonDelivery, code: &'static str, now: Instant) {
-        self.topics.add(&row.topic, now);
+        self.topics.add(row, now);
         if code == DeadCode::NoRoute.as_str() {
-            self.unrouted_topics.add(&row.topic, now);
+            self.unrouted_topics.add(row, now);
         }
         if ending == NonDelivery::Undeliverable {
             self.note_result(row, false);

@@ -70,10 +70,19 @@ impl Lanes {
         wanted.iter().filter(|take| take.owner.is_some()).for_each(|take| self.in_recovery.insert(take.lane));
     }
 
-    /// Our lanes in the order in which they are given away. Those that deliver nothing come first.
-    pub fn in_order_of_leaving(&self) -> Vec<Lane> {
-        let states = [LaneState::Idle, LaneState::Draining, LaneState::Active, LaneState::Taken];
-        states.into_iter().flat_map(|state| Vec::from_iter(self.with(state).iter()).into_iter().rev()).collect()
+    /// Our lanes in the order in which they are given away. Those that deliver nothing come first, and then the
+    /// `preferred` ones.
+    pub fn in_order_of_leaving(&self, preferred: &[Lane]) -> Vec<Lane> {
+        let of_state = |state| {
+            let mut lanes = Vec::from_iter(self.with(state).iter());
+            lanes.reverse();
+            lanes.sort_by_key(|lane| preferred.iter().position(|it| it == lane).unwrap_or(usize::MAX));
+            lanes
+        };
+        [LaneState::Idle, LaneState::Draining, LaneState::Active, LaneState::Taken]
+            .into_iter()
+            .flat_map(of_state)
+            .collect()
     }
 
     /// Returns the lanes that have got a successor.

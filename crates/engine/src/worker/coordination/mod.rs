@@ -322,7 +322,7 @@ impl Coordinator {
         let owned = seen.ownership.lanes_of(&self.fence.worker);
         self.drain(table, LaneSet::first(self.lane_count).minus(owned));
         let received = self.lanes(table).note_owners(owned);
-        let mut givable = self.lanes(table).in_order_of_leaving();
+        let mut givable = self.lanes(table).in_order_of_leaving(&seen.give_first);
         if !seen.aside.contains(&self.fence.worker) {
             // The messages of these lanes have just waited for one move, and must not wait for two.
             givable.retain(|lane| !received.contains(*lane));

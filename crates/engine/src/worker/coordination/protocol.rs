@@ -1,7 +1,7 @@
 //! What the coordinator asks for, and what it gets back.
 
 use queuebox_core::{
-    LaneSet,
+    Lane, LaneSet,
     ports::{
         Fence, Scope,
         lanes::{LaneOwnership, Take},
@@ -59,4 +59,6 @@ pub struct TableLanes {
     pub ownership: LaneOwnership,
     /// The workers that get no lanes.
     pub aside: Vec<String>,
+    /// If this worker gives active lanes away, these go first.
+    pub give_first: Vec<Lane>,
 }

@@ -121,8 +121,12 @@ impl Statements {
         });
         Ok(Response::Lanes {
             is_settled: self.health.is_settled(&outbox),
-            outbox: TableLanes { ownership: outbox, aside: aside(Scope::Outbox) },
-            inbox: TableLanes { ownership: inbox, aside: aside(Scope::Inbox) },
+            outbox: TableLanes {
+                ownership: outbox,
+                aside: aside(Scope::Outbox),
+                give_first: self.health.lanes_for_a_trial(),
+            },
+            inbox: TableLanes { ownership: inbox, aside: aside(Scope::Inbox), give_first: Vec::new() },
             checked: self.health.checked_lanes,
         })
     }

@@ -24,7 +24,7 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuebox_core::{
-    Fault, LaneSet,
+    Fault, Lane, LaneSet,
     ports::{Scope, Store, lanes::LaneOwnership},
     routing::Router,
 };
@@ -298,6 +298,13 @@ impl Protocols {
     pub fn aside(&self, table: Scope, name: &str) -> Vec<String> {
         let stopping = self.records(name).filter(|(_, it)| it.standing.is_stopping);
         stopping.map(|(name, _)| name).chain(self.without_lanes(table, name)).map(str::to_owned).collect()
+    }
+
+    /// The lanes of the outbox that a new worker should get first. Few keys could all miss its share, and then no
+    /// message would test it.
+    pub fn lanes_for_a_trial(&self) -> Vec<Lane> {
+        let has_candidate = self.peers.all().any(|it| it.rollout.is_candidate);
+        if has_candidate { self.attempts.lock().latest_lanes() } else { Vec::new() }
     }
 
     pub fn state(&self, name: &str) -> HealthState {

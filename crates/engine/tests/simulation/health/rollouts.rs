@@ -7,6 +7,7 @@ use queuebox_engine::{
     expression::{Bounds, Expression},
     transform::{OnError, Transform},
 };
+use rand::RngExt;
 
 use super::{BAD, FORBIDDEN, Pod, SECOND, Way, World, in_worlds};
 use crate::{
@@ -114,6 +115,39 @@ fn a_missing_route_blocks_without_a_dead_letter(tier: Tier) {
     });
 }
 
+async fn send_each_second(world: &mut World, key: u32, seconds: u32) {
+    for _ in 0..seconds {
+        world.database.commit(vec![row(&world.database, "order.good".to_owned(), Some(format!("{key}-only")))]);
+        world.pass(1).await;
+    }
+}
+
+fn one_key_is_enough_to_block_a_worker_that_does_worse(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        let (workers, key) = (world.any(&[1, 5]), world.rng.random());
+        let _old = world.running(workers).await;
+        send_each_second(world, key, 5).await;
+        let way = world.any(&[Way::Status(404), Way::Status(502)]);
+        let new = world.start("new", way);
+        send_each_second(world, key, 50).await;
+        assert!(new.is_blocked(), "{:?}", new.health());
+        assert!(world.within(30, |world| world.has_delivered_all()).await, "messages wait for it");
+    });
+}
+
+fn one_key_is_enough_to_prove_a_good_worker(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        let (workers, key) = (world.any(&[1, 5]), world.rng.random());
+        let _old = world.running(workers).await;
+        send_each_second(world, key, 5).await;
+        let new = world.start("new", Way::Open);
+        send_each_second(world, key, 7).await;
+        assert!(new.is_ready() && new.health().unproven.is_empty(), "{:?}", new.health());
+    });
+}
+
 fn a_transform_that_fails_for_one_topic_blocks(tier: Tier) {
     in_worlds(tier, async |world| {
         (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
@@ -137,7 +171,7 @@ fn a_transform_that_fails_for_one_topic_blocks(tier: Tier) {
     });
 }
 
-/// The good messages have one key, so the new worker may see only failures.
+/// The good messages have one key, which changes once the new worker has its lanes. So it may see only failures.
 fn one_tenants_failures_block_no_rollout(tier: Tier) {
     in_worlds(tier, async |world| {
         (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
@@ -145,8 +179,11 @@ fn one_tenants_failures_block_no_rollout(tier: Tier) {
             |it| it.settings.group_by = Some(Template::parse("{{ topic }}", Vocabulary::Address).unwrap().into());
         let (mut pods, failing) = (world.running(2).await, world.any(&[BAD, FORBIDDEN]));
         for second in 0..90 {
-            for (topic, key) in [("order.good", "good".to_owned()), (failing, format!("{second}-customer"))] {
-                world.database.commit(vec![row(&world.database, topic.to_owned(), Some(key))]);
+            let good = if second < 50 { "early" } else { "good" };
+            for (topic, key) in [("order.good", good.to_owned()), (failing, format!("{second}-customer"))] {
+                if !(50..53).contains(&second) {
+                    world.database.commit(vec![row(&world.database, topic.to_owned(), Some(key))]);
+                }
             }
             pods.extend((second == 50).then(|| world.start("new", Way::Open)));
             world.pass(1).await;
@@ -159,6 +196,8 @@ in_tiers! {
     without_full:
     a_transform_that_fails_for_one_topic_blocks,
     one_tenants_failures_block_no_rollout,
+    one_key_is_enough_to_block_a_worker_that_does_worse,
+    one_key_is_enough_to_prove_a_good_worker,
     a_worker_that_does_worse_stays_out_while_the_old_ones_deliver,
     a_blocked_worker_gets_its_chance_when_the_receiver_moves,
     a_block_outlasts_an_outage_and_ends_with_a_success,
