@@ -22,10 +22,7 @@ async fn follow(team: &Team, options: &str) -> (Terminal, String) {
     let commands: Vec<&str> = printed.lines().filter_map(|line| line.strip_prefix("  ")).collect();
     let database = team.db.address.rsplit('/').next().unwrap();
     let login = format!("{ROLE}:one@{HOST}:{}/{database}", team.postgres.port());
-    // A user is slower with the next command than the operator is with the Relay.
-    let pause = "apply -f shop.yaml\nkubectl wait relay/shop --for=jsonpath='{.status.selector}' --timeout=2m";
-    let script = commands.join("\n").replace("apply -f shop.yaml", pause);
-    let script = script.replace("USER:PASSWORD@HOST:5432/DATABASE", &login);
+    let script = commands.join("\n").replace("USER:PASSWORD@HOST:5432/DATABASE", &login);
     let script = script.replace("HOST/PATH", &format!("{HOST}:{}", team.receiver.port()));
     terminal.run(&patiently(&script)).await;
     (terminal, printed)

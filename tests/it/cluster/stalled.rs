@@ -84,6 +84,19 @@ async fn a_wrong_database_outlasts_a_restart_and_an_eviction() {
 }
 
 #[tokio::test]
+async fn the_plugin_migrates_the_database_that_was_applied_last() {
+    let team = Team::new("migrate right after apply").await;
+    team.postgres.psql("postgres", &format!("CREATE DATABASE staging OWNER {ROLE}")).await;
+    team.start(json!({})).await;
+    team.apply(&[team.relay(json!({"database": {"postgres": {"database": "staging"}}}))]).await;
+    plugin(&team, &["migrate", "shop"]).await;
+    let tables = team.postgres.psql("staging", "SELECT count(*) FROM pg_tables WHERE tablename = 'outbox'").await;
+    assert_eq!(tables.trim(), "1");
+    expect_stalled(&team, "other tables").await;
+    team.leave().await;
+}
+
+#[tokio::test]
 async fn routes_that_would_drop_or_kill_messages_lose_none() {
     let team = Team::new("wrong routes above a drop route").await;
     let spec = |topic: &str, when: Option<&str>| {
