@@ -199,6 +199,12 @@ impl Node {
         let selector = "app.kubernetes.io/component=operator";
         let found = self.kubectl(&["get", "deployments", "-n", SYSTEM, "-l", selector, "-o", ready]).await;
         if !found.ends_with(&format!(":{} 1", self.tag)) {
+            // The workers that an earlier test has left would be upgraded, and new Relays would start with their release.
+            testkit::eventually("deleted namespaces are gone", PATIENCE, || async {
+                let phases = self.kubectl(&["get", "namespaces", "-o", "jsonpath={.items[*].status.phase}"]).await;
+                (!phases.contains("Terminating")).then_some(())
+            })
+            .await;
             self.release(SYSTEM, &self.tag, &[]).await;
             // It would start workers of its own version.
             testkit::eventually("the earlier operator is gone", PATIENCE, || async {
