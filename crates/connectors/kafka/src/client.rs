@@ -19,6 +19,8 @@ pub(crate) struct Fingerprint(u64);
 
 /// Properties of a client for `cluster`, with the current secrets.
 pub(crate) fn properties(cluster: &Cluster) -> Result<(ClientConfig, Fingerprint), KafkaFault> {
+    // Otherwise OpenSSL frees its memory when the process exits, while threads of the client library still use it.
+    openssl_sys::init();
     let mut config = ClientConfig::new();
     config.set_log_level(RDKafkaLogLevel::Info);
     let mut hasher = DefaultHasher::new();

@@ -194,6 +194,8 @@ impl Direct {
     }
 
     pub fn config(&self) -> ClientConfig {
+        // Only the first use of OpenSSL decides whether it cleans up at the exit, and that may be this client's.
+        openssl_sys::init();
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", &self.bootstrap).set("topic.metadata.refresh.interval.ms", "1000");
         config
