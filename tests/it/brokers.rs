@@ -253,7 +253,7 @@ impl Broker {
 
     fn kafka_config(&self) -> ClientConfig {
         let Server::Kafka(server) = &self.server else { panic!("only Kafka has this") };
-        let mut config = ClientConfig::new();
+        let mut config = queuebox_kafka::client_config();
         config.set("bootstrap.servers", server.bootstrap()).set("topic.metadata.refresh.interval.ms", "1000");
         config.set("log_level", "0");
         config

@@ -12,10 +12,7 @@ use lapin::{
     options::{ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
     types::{AMQPValue, FieldTable},
 };
-use rdkafka::{
-    ClientConfig,
-    admin::{AdminClient, AdminOptions, NewTopic, TopicReplication},
-};
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 
 /// Servers that are there already.
 #[derive(Debug, Clone, Default)]
@@ -205,7 +202,7 @@ pub async fn drop_kafka_topic(bootstrap: &str, name: &str) {
 }
 
 fn kafka_admin(bootstrap: &str) -> anyhow::Result<AdminClient<rdkafka::client::DefaultClientContext>> {
-    let mut config = ClientConfig::new();
+    let mut config = queuebox_kafka::client_config();
     config.set("bootstrap.servers", bootstrap).set("socket.timeout.ms", "20000");
     config.create().context("cannot create a Kafka client")
 }

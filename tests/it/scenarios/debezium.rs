@@ -8,7 +8,7 @@ use std::{
 
 use queuebox_testkit::{self as testkit, Kafka, Postgres, Process};
 use rdkafka::{
-    ClientConfig, Message as _, Offset, TopicPartitionList,
+    Message as _, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer},
     message::Headers as _,
 };
@@ -100,7 +100,7 @@ struct Record {
 
 /// All records, in the order of each partition.
 fn records(broker: &Kafka) -> Vec<Record> {
-    let mut config = ClientConfig::new();
+    let mut config = queuebox_kafka::client_config();
     let consumer: BaseConsumer =
         config.set("bootstrap.servers", broker.bootstrap()).set("group.id", "test").create().unwrap();
     let (mut partitions, mut count) = (TopicPartitionList::new(), 0);

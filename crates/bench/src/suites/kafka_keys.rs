@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use rdkafka::{
-    ClientConfig, Message, Offset, TopicPartitionList,
+    Message, Offset, TopicPartitionList,
     admin::{NewTopic, TopicReplication},
     consumer::{BaseConsumer, Consumer},
 };
@@ -141,7 +141,7 @@ impl Topic {
     async fn create(bootstrap: &str, name: &str, partitions: i32) -> anyhow::Result<Self> {
         let topic = NewTopic::new(name, partitions, TopicReplication::Fixed(1));
         servers::create_kafka_topic(bootstrap, topic.set("message.timestamp.type", "LogAppendTime")).await?;
-        let mut config = ClientConfig::new();
+        let mut config = queuebox_kafka::client_config();
         config.set("bootstrap.servers", bootstrap).set("group.id", name).set("enable.auto.commit", "false");
         let topic =
             Self { name: name.to_owned(), partitions, consumer: config.set("fetch.wait.max.ms", "10").create()? };

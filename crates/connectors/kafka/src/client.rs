@@ -17,11 +17,19 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Fingerprint(u64);
 
+/// The empty configuration from which every Kafka client of a process must start.
+///
+/// By default OpenSSL frees its memory when the process exits, while threads of the client library still use it. Only
+/// the first use of OpenSSL can turn that off.
+#[expect(clippy::disallowed_methods, reason = "this is the function that the lint asks for")]
+pub fn client_config() -> ClientConfig {
+    openssl_sys::init();
+    ClientConfig::new()
+}
+
 /// Properties of a client for `cluster`, with the current secrets.
 pub(crate) fn properties(cluster: &Cluster) -> Result<(ClientConfig, Fingerprint), KafkaFault> {
-    // Otherwise OpenSSL frees its memory when the process exits, while threads of the client library still use it.
-    openssl_sys::init();
-    let mut config = ClientConfig::new();
+    let mut config = client_config();
     config.set_log_level(RDKafkaLogLevel::Info);
     let mut hasher = DefaultHasher::new();
     for (property, value) in [

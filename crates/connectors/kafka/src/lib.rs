@@ -17,6 +17,7 @@ pub mod source;
 mod stuck;
 mod token;
 
+pub use client::client_config;
 pub use config::{Cluster, Compression, DestinationConfig, OffsetReset, Sasl, SourceConfig};
 pub use destination::KafkaDestination;
 pub use fault::{KafkaFault, classify};

@@ -6,13 +6,12 @@ use queuebox_conformance::destination::delivery;
 use queuebox_core::ports::Destination;
 use queuebox_kafka::KafkaDestination;
 use queuebox_testkit::with;
-use rdkafka::mocking::MockCluster;
 
-use crate::support::{destination, plain};
+use crate::support::{destination, mock_cluster, plain};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_worker_that_is_allowed_to_creates_a_topic() {
-    let cluster = MockCluster::new(1).unwrap();
+    let cluster = mock_cluster();
     let config = destination(plain(cluster.bootstrap_servers()), "ordres", Duration::from_secs(20));
     let forbidden = KafkaDestination::new(with(config.clone(), |it| it.settings.allow_auto_create_topics = false));
     let allowed = KafkaDestination::new(config);

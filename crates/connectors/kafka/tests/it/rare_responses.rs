@@ -11,11 +11,11 @@ use rdkafka::{
     types::{RDKafkaApiKey, RDKafkaRespErr},
 };
 
-use crate::support::{Direct, destination, plain};
+use crate::support::{Direct, destination, mock_cluster, plain};
 
 /// Each record is a request of its own, and the first one gets `error`.
 fn failing_once(error: RDKafkaRespErr) -> (MockCluster<'static, DefaultProducerContext>, KafkaDestination) {
-    let mock = MockCluster::new(1).unwrap();
+    let mock = mock_cluster();
     mock.create_topic("orders", 1, 1).unwrap();
     mock.request_errors(RDKafkaApiKey::Produce, &[error]);
     let mut cluster = plain(mock.bootstrap_servers());

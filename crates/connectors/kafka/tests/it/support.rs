@@ -20,7 +20,8 @@ use rdkafka::{
     consumer::{BaseConsumer, Consumer},
     error::KafkaResult,
     message::{Header, Headers, Message, OwnedHeaders},
-    producer::{FutureProducer, FutureRecord},
+    mocking::MockCluster,
+    producer::{DefaultProducerContext, FutureProducer, FutureRecord},
 };
 
 /// A password with everything that URLs, shells and property files trip over (case D39).
@@ -194,9 +195,7 @@ impl Direct {
     }
 
     pub fn config(&self) -> ClientConfig {
-        // Only the first use of OpenSSL decides whether it cleans up at the exit, and that may be this client's.
-        openssl_sys::init();
-        let mut config = ClientConfig::new();
+        let mut config = queuebox_kafka::client_config();
         config.set("bootstrap.servers", &self.bootstrap).set("topic.metadata.refresh.interval.ms", "1000");
         config
     }
@@ -479,4 +478,11 @@ pub fn source(cluster: Cluster, group: &str, topics: &[&str], max_poll_records: 
             max_poll_records,
         },
     }
+}
+
+/// One broker inside this process.
+#[expect(clippy::disallowed_methods, reason = "the mock makes its own client, so OpenSSL is prepared here")]
+pub fn mock_cluster() -> MockCluster<'static, DefaultProducerContext> {
+    openssl_sys::init();
+    MockCluster::new(1).unwrap()
 }
