@@ -1,12 +1,21 @@
-//! Reads how much the CPU limit of the container or systemd unit holds this process back.
+//! Reads how much this process works, and how much the CPU limit of its container or systemd unit holds it back.
 
 use std::{path::Path, time::Duration};
+
+use queuebox_engine::outbox::dispatcher::ProcessorTime;
+use tokio::runtime::Handle;
 
 /// The kernel hands out processor time again after this period, which Kubernetes and systemd leave at its default.
 const PERIOD: Duration = Duration::from_millis(100);
 
+pub fn processor_time() -> ProcessorTime {
+    let metrics = Handle::current().metrics();
+    let worked = (0..metrics.num_workers()).map(|thread| metrics.worker_total_busy_duration(thread)).sum();
+    ProcessorTime { worked, at_limit: time_at_limit() }
+}
+
 /// The total length of the periods in which the cgroup has used up its limit. It is zero without cgroups.
-pub fn time_at_limit() -> Duration {
+fn time_at_limit() -> Duration {
     let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     PERIOD * throttled_periods(&groups, Path::new("/sys/fs/cgroup"))
 }

@@ -261,7 +261,7 @@ impl Prepared {
             template,
             is_candidate,
             remote_workers,
-            time_at_cpu_limit: Some(Arc::new(crate::cpu_limit::time_at_limit)),
+            processor_clock: Some(Arc::new(crate::cpu_limit::processor_time)),
         };
         let store = database.database.store.clone();
         Worker::start_with(parts.worker.clone(), health, store, parts.metrics.clone(), Seed::fresh())

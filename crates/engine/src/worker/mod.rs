@@ -217,7 +217,7 @@ impl Worker {
         let (tail, local_lease) = (Tail::default(), watch::Sender::new(None));
         let directories = Arc::new(Directories::new(&config.relay, &store, &metrics, &ids));
         let check = WithNetwork(health.check.unwrap_or_else(|| config.relay.clone()), directories.clone());
-        let time_at_cpu_limit = health.time_at_cpu_limit.clone();
+        let processor_clock = health.processor_clock.clone();
         let health = HealthOptions { check: Some(Arc::new(check)), ..health };
         let findings = Findings::new(&metrics);
         let (backlog, backlog_seen) = watch::channel(Backlog::default());
@@ -245,7 +245,7 @@ impl Worker {
             state: dispatcher_out,
             is_quiet: is_quiet_out,
             attempts: health.attempts(),
-            time_at_cpu_limit,
+            processor_clock,
             seed: Seed { number: seed.number.wrapping_add(1), ..seed },
         });
         let (lane_count, lane_hash) = (store.lane_count(), store.lane_hash().to_owned());

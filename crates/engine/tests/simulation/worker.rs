@@ -141,6 +141,17 @@ pub fn config(destination: Option<Arc<dyn Destination>>, change: impl FnOnce(&mu
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_machine_that_stands_still_makes_no_simulated_worker_busy() {
+    let worker = start(line(&database(), Weather::CALM), None);
+    sleep(Duration::from_secs(1)).await;
+    std::thread::sleep(Duration::from_secs(5));
+    for _ in 0..12 {
+        sleep(Duration::from_secs(1)).await;
+        assert!(!worker.state().dispatcher.is_busy);
+    }
+}
+
 /// The paused clock moves only while every task waits: a loop that spins would keep this world from ending.
 #[test]
 fn relay_without_destinations_waits_for_events() {

@@ -38,7 +38,10 @@ use self::{
     kept_lanes::KeptLanes,
     poll_schedule::PollSchedule,
 };
-pub use self::{processor::TimeAtCpuLimit, report::DispatcherState};
+pub use self::{
+    processor::{ProcessorClock, ProcessorTime},
+    report::DispatcherState,
+};
 use super::{
     endpoints::Directories,
     growth::GrowthBudget,
@@ -118,7 +121,7 @@ pub(crate) struct Parts {
     /// Whether the outbox has had no messages for a while, and the database announces the next one.
     pub is_quiet: watch::Sender<bool>,
     pub attempts: Arc<parking_lot::Mutex<Attempts>>,
-    pub time_at_cpu_limit: Option<TimeAtCpuLimit>,
+    pub processor_clock: Option<ProcessorClock>,
     pub seed: Seed,
 }
 
@@ -184,7 +187,7 @@ impl Dispatcher {
             gathers_until: None,
             kept_lanes: KeptLanes::new(parts.config.drain_timeout),
             late_lanes: late_lanes::LateLanes::new(&parts.config),
-            processor: processor::Usage::new(parts.time_at_cpu_limit.clone(), now),
+            processor: processor::Usage::new(parts.processor_clock.clone(), now),
             stopping: None,
             no_route: (0, Trail::new(0, Duration::from_secs(60), now)),
             show_state_at: now,

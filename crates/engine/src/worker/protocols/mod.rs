@@ -51,7 +51,7 @@ use crate::{
     lease::{HealthState, ImpairedWorker, LANE_READ_AT_REST, RolloutState},
     outbox::{
         CountsElsewhere, Share,
-        dispatcher::{DispatcherState, TimeAtCpuLimit},
+        dispatcher::{DispatcherState, ProcessorClock},
         evidence::{
             Evidence,
             attempts::{Attempts, DestinationAttempts},
@@ -77,8 +77,8 @@ pub struct HealthOptions {
     pub is_candidate: bool,
     /// The [`HealthState::summary`] of each running worker on the tables that the Relay leaves.
     pub remote_workers: Vec<String>,
-    /// Tells whether a CPU limit holds the worker back.
-    pub time_at_cpu_limit: Option<TimeAtCpuLimit>,
+    /// Without it, the worker is never short of processor time.
+    pub processor_clock: Option<ProcessorClock>,
 }
 
 /// Returns the pending rows of the outbox, if they were counted.

@@ -15,6 +15,7 @@ use queuebox_core::{
 };
 use queuebox_engine::{
     config::{BatchConfig, BreakerSettings, OutboxSettings, Rate, RelayConfig},
+    outbox::dispatcher::ProcessorTime,
     worker::{Worker, protocols::HealthOptions},
 };
 use rand::{RngExt, rngs::StdRng};
@@ -185,7 +186,10 @@ impl Pods {
         });
         let processor = port.clone();
         let health = HealthOptions {
-            time_at_cpu_limit: Some(Arc::new(move || *processor.worked.lock().unwrap())),
+            processor_clock: Some(Arc::new(move || ProcessorTime {
+                worked: *processor.worked.lock().unwrap(),
+                at_limit: Duration::ZERO,
+            })),
             ..Default::default()
         };
         start_with_health(line(&self.database, self.weather), Some(port), health, |relay| {

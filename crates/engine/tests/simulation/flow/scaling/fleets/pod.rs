@@ -17,6 +17,7 @@ use queuebox_core::{
 use queuebox_engine::{
     inbox::{forward, intake::SourceConfig},
     metrics::Metrics,
+    outbox::dispatcher::ProcessorTime,
     retention::TableRetention,
     worker::{Seed, Worker, WorkerConfig, protocols::HealthOptions, spawn_until},
 };
@@ -100,7 +101,8 @@ impl Pod {
         };
         let mut health = HealthOptions::default();
         if world.is_busy {
-            health.time_at_cpu_limit = Some(Arc::new(move || started.elapsed()));
+            health.processor_clock =
+                Some(Arc::new(move || ProcessorTime { worked: Duration::ZERO, at_limit: started.elapsed() }));
         }
         let seed = Seed { number: seed, now_us: line.database.now() };
         let worker = Worker::start_with(config, health, Arc::new(line), Arc::new(Metrics::new("sim").unwrap()), seed);
