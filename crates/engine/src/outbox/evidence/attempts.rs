@@ -16,6 +16,8 @@ use crate::outbox::trial::NonDelivery;
 
 /// Failures are a [`Refusal`] after this many attempts.
 const REFUSAL_ATTEMPTS: u32 = 3;
+/// A worker that has never delivered waits this long for those attempts, because its retries may be minutes apart.
+const REFUSAL_AFTER: Duration = Duration::from_secs(20);
 /// Failures count only after this long without a success, because errors often come faster than successes.
 const GRACE: Duration = Duration::from_secs(4);
 /// Failures in up to this many lanes may be the fault of their messages.
@@ -163,6 +165,11 @@ impl DestinationAttempts {
         (self.failures, self.bad_lanes) = (None, LaneSet::EMPTY);
     }
 
+    /// Whether its failures will be a [`Refusal`] within [`REFUSAL_AFTER`], unless a message is delivered.
+    pub fn is_close_to_refusal(&self, now: Instant) -> bool {
+        self.failures.as_ref().is_some_and(|it| !it.messages.is_empty() && now - it.since < REFUSAL_AFTER)
+    }
+
     /// `delivered_elsewhere` has those of its failing groups to which other workers deliver.
     pub fn evidence(&self, owned: LaneSet, delivered_elsewhere: &BTreeSet<Digest>, now: Instant) -> Evidence {
         let is_of_groups = |groups: &BTreeSet<Digest>| {
@@ -170,6 +177,10 @@ impl DestinationAttempts {
         };
         let delivered_within = |limit| self.delivered_at.is_some_and(|at| now - at < limit);
         let lasting = self.failures.as_ref().filter(|it| now - it.since >= GRACE);
+        let is_refusal = |it: &&Failures| {
+            let has_waited = self.delivered_at.is_none() && now - it.since >= REFUSAL_AFTER;
+            !it.messages.is_empty() && (it.attempts >= REFUSAL_ATTEMPTS || has_waited)
+        };
         let (good, bad) = (self.good_lanes.len(), self.bad_lanes.len());
         let deliveries = match lasting {
             None if self.delivered_at.is_some() => Deliveries::Succeed,
@@ -188,13 +199,11 @@ impl DestinationAttempts {
             failing_groups: confirmed(&self.failing_groups),
             is_outage: deliveries == Deliveries::Fail && !self.is_rejected,
             is_rejected: self.is_rejected && self.delivered_at.is_none(),
-            refusal: lasting.filter(|it| it.attempts >= REFUSAL_ATTEMPTS && !it.messages.is_empty()).map(|failures| {
-                Refusal {
-                    reason: failures.reason.clone(),
-                    messages: failures.messages.clone(),
-                    groups: failures.groups.clone(),
-                    is_widespread: failures.lanes.len() >= WIDESPREAD_LANES && !is_of_groups(&failures.groups),
-                }
+            refusal: lasting.filter(is_refusal).map(|failures| Refusal {
+                reason: failures.reason.clone(),
+                messages: failures.messages.clone(),
+                groups: failures.groups.clone(),
+                is_widespread: failures.lanes.len() >= WIDESPREAD_LANES && !is_of_groups(&failures.groups),
             }),
             ..Evidence::default()
         }

@@ -44,6 +44,8 @@ pub struct Evidence {
     pub is_outage: bool,
     /// It has never delivered, and has had a failure that no outage explains, such as a 404.
     pub is_rejected: bool,
+    /// It is on trial and has never delivered. A request is under way, or its failures are about to be a [`Refusal`].
+    pub awaits_result: bool,
     pub refusal: Option<Refusal>,
     /// The worker knows the destination by a former name. Only readers of the record set this.
     #[serde(skip)]
@@ -70,7 +72,7 @@ pub enum Deliveries {
     Fail,
 }
 
-/// Several attempts have failed since the last success.
+/// Several attempts have failed since the last success. Without any success, one is enough after a while.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Refusal {

@@ -20,6 +20,8 @@ use crate::{
 
 /// Deliveries without any response for this long put the connection in question.
 const SILENT_AFTER: Duration = Duration::from_secs(5);
+/// A trial waits for a request that has had no response for this long. Quicker ones could follow each other for ever.
+const AWAITED_AFTER: Duration = Duration::from_secs(1);
 
 /// What decides which connections are checked.
 pub struct Circumstances<'a> {
@@ -87,7 +89,11 @@ impl Gatherer {
             if was_cut_off && connection == Connection::Works {
                 attempts.forget_failures();
             }
-            let evidence = Evidence { connection, ..attempts.evidence(lanes, &delivered_groups, now) };
+            let is_unanswered = silent_since.is_some_and(|since| now - since >= AWAITED_AFTER);
+            let awaits_result = at.own.rollout.is_candidate
+                && attempts.delivered_at.is_none()
+                && (is_unanswered || attempts.is_close_to_refusal(now));
+            let evidence = Evidence { connection, awaits_result, ..attempts.evidence(lanes, &delivered_groups, now) };
             found.connectors.insert(destination, evidence);
         }
         let handing_back = peers.all().filter(|it| it.rollout.is_candidate || it.standing.is_aside);

@@ -65,6 +65,8 @@ use crate::{
 const PATIENCE_MIN: Duration = Duration::from_secs(15);
 /// A failure is current for this long.
 const JUST_NOW: Duration = Duration::from_secs(5);
+/// The most time that passes for the rollout check with one read of the lanes.
+const CHECK_STEP_MAX: Duration = Duration::from_secs(1);
 
 /// How a worker observes itself, and compares itself with others.
 #[derive(Clone, Default)]
@@ -104,6 +106,8 @@ pub(super) struct Protocols {
     pub checked_lanes: LaneSet,
     /// The time by which decisions are made. It stands still without reads of the lanes, so an outage of the database ends nothing.
     clock: Duration,
+    /// The same for the rollout check. A slow database slows it down, because lanes and messages come later too.
+    check_clock: Duration,
     assessed_at: Instant,
 }
 
@@ -149,6 +153,7 @@ impl Protocols {
             figures,
             checked_lanes: LaneSet::EMPTY,
             clock: Duration::ZERO,
+            check_clock: Duration::ZERO,
             assessed_at: Instant::now(),
             config,
         }
@@ -189,7 +194,9 @@ impl Protocols {
 
     fn assess(&mut self, ownership: &LaneOwnership, name: &str, lane_count: u8) {
         let now = Instant::now();
-        self.clock += (now - std::mem::replace(&mut self.assessed_at, now)).min(LANE_READ_AT_REST);
+        let elapsed = now - std::mem::replace(&mut self.assessed_at, now);
+        self.clock += elapsed.min(LANE_READ_AT_REST);
+        self.check_clock += elapsed.min(CHECK_STEP_MAX);
         self.peers.read(ownership, name, &self.config);
         // A copy, so that the dispatcher can publish its next state while this worker holds the lock of its attempts.
         let dispatcher = self.dispatcher.borrow().clone();
@@ -241,7 +248,7 @@ impl Protocols {
             self.decide_as_ready_worker(own, attempts, now)
         } else {
             let have_secrets_changed = self.findings.have_secrets_changed();
-            let moment = Moment { has_lanes: !lanes.is_empty(), have_secrets_changed, clock: self.clock };
+            let moment = Moment { has_lanes: !lanes.is_empty(), have_secrets_changed, clock: self.check_clock };
             self.rollout.check(own, &self.peers, attempts, &moment)
         };
         if decision.tries_again {
@@ -263,7 +270,8 @@ impl Protocols {
     /// Whether this worker may wait to be woken by the other live ones, if there are any.
     pub fn is_settled(&self, ownership: &LaneOwnership) -> bool {
         let others = ownership.workers.iter().filter(|it| it.live).count().saturating_sub(1);
-        self.peers.all().filter(|it| it.is_settled() && self.own.is_settled()).count() == others
+        let settled = self.peers.all().filter(|it| it.is_settled() && self.own.is_settled());
+        !self.own.rollout.is_candidate && settled.count() == others
     }
 
     /// This worker's share of the limits of each Destination.

@@ -54,6 +54,8 @@ enum Way {
     Status(u16),
     /// Each request fails after three seconds, in a way that opens no breaker.
     FailsSlowly,
+    /// It connects, and each request times out.
+    Hangs,
 }
 
 struct Receiver {
@@ -72,6 +74,10 @@ impl Destination for Receiver {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         self.probe().await?;
+        if *self.way.lock().unwrap() == Way::Hangs {
+            sleep(30 * SECOND).await;
+            return Err(Fault::ambiguous(FaultCode::Timeout, "no response").with_signal(Signal::TimedOut));
+        }
         if *self.way.lock().unwrap() == Way::FailsSlowly {
             sleep(3 * SECOND).await;
             return Err(Fault::transient("slow", "refused"));
@@ -104,7 +110,7 @@ impl Destination for Receiver {
     async fn probe(&self) -> Result<(), Fault> {
         let way = *self.way.lock().unwrap();
         sleep(if way == Way::DropsPackets { 10 * SECOND } else { SECOND / 50 }).await;
-        let connects = matches!(way, Way::Open | Way::Status(_) | Way::FailsSlowly);
+        let connects = matches!(way, Way::Open | Way::Status(_) | Way::FailsSlowly | Way::Hangs);
         self.failures.fetch_add(usize::from(!connects), Ordering::SeqCst);
         if connects { Ok(()) } else { Err(Fault::not_connected(FaultCode::Connect, "no connection")) }
     }
@@ -152,6 +158,8 @@ struct World {
     route: &'static str,
     /// Their other settings.
     settings: fn(&mut DestinationConfig),
+    /// How long each of their statements takes, if the database is slow.
+    round_trip: Option<Duration>,
     /// Most tests bring about the situation of their promise. One that leaves it to chance says here whether it arose.
     has_judged: bool,
 }
@@ -185,6 +193,7 @@ async fn in_world(seed: u64, promise: &impl AsyncFn(&mut World)) -> bool {
         share_of_bad,
         route: "**",
         settings: |_| {},
+        round_trip: None,
         has_judged: true,
     };
     promise(&mut world).await;
@@ -196,7 +205,10 @@ impl World {
         let receiver = Arc::new(Receiver { way: Mutex::new(way), failures: 0.into(), arrived: self.arrived.clone() });
         let health =
             HealthOptions { template: Some(template.to_owned()), is_candidate: true, ..HealthOptions::default() };
-        let line = line(&self.database, Weather { lists_writers: true, ..Weather::CALM });
+        let mut line = line(&self.database, Weather { lists_writers: true, ..Weather::CALM });
+        if let Some(round_trip) = self.round_trip {
+            line.set_round_trip(round_trip);
+        }
         let worker = start_with_health(line, Some(receiver.clone()), health, |relay| {
             relay.worker_name = format!("{}-{template}", self.rng.random::<u32>());
             relay.outbox = OutboxSettings { poll_interval: SECOND / 2, ..OutboxSettings::default() };

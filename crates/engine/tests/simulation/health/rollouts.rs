@@ -148,6 +148,62 @@ fn one_key_is_enough_to_prove_a_good_worker(tier: Tier) {
     });
 }
 
+/// Starts one new worker or two next to the running ones. Only one key has messages.
+async fn roll_out_with_one_key(world: &mut World, way: Way, seconds: u32) -> (Vec<Pod>, Vec<Pod>) {
+    (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+    let (workers, key) = (world.any(&[1, 5]), world.rng.random());
+    let old = world.running(workers).await;
+    assert!(world.within(120, |world| old.iter().all(Pod::is_ready) && world.has_delivered_all()).await);
+    send_each_second(world, key, 30).await;
+    let new = Vec::from_iter((0..world.any(&[1, 2])).map(|_| world.start("new", way)));
+    send_each_second(world, key, seconds).await;
+    (old, new)
+}
+
+async fn one_key_blocks(world: &mut World, way: Way, seconds: u32) {
+    let (_old, new) = roll_out_with_one_key(world, way, seconds).await;
+    assert!(new.iter().all(Pod::is_blocked), "{:?}", new[0].health());
+    assert!(world.within(600, |world| world.has_delivered_all()).await, "messages wait for it");
+}
+
+fn a_slow_database_lets_no_wrong_worker_pass(tier: Tier) {
+    in_worlds(tier, async |world| {
+        world.round_trip = Some(world.any(&[SECOND / 5, SECOND / 2, SECOND]));
+        one_key_blocks(world, Way::Status(404), 240).await;
+    });
+}
+
+fn a_slow_database_lets_a_good_worker_prove_itself(tier: Tier) {
+    in_worlds(tier, async |world| {
+        world.round_trip = Some(world.any(&[SECOND / 5, SECOND / 2, SECOND]));
+        let (_old, new) = roll_out_with_one_key(world, Way::Open, 60).await;
+        assert!(new.iter().all(|pod| pod.is_ready() && pod.health().unproven.is_empty()), "{:?}", new[0].health());
+    });
+}
+
+fn rare_retries_let_no_wrong_worker_pass(tier: Tier) {
+    in_worlds(tier, async |world| {
+        world.settings = |it| it.settings.schedule.initial = 60 * SECOND;
+        let status = world.any(&[404, 502]);
+        one_key_blocks(world, Way::Status(status), 60).await;
+    });
+}
+
+fn a_request_without_a_response_lets_no_wrong_worker_pass(tier: Tier) {
+    in_worlds(tier, async |world| one_key_blocks(world, Way::Hangs, 90).await);
+}
+
+fn a_receiver_that_hangs_for_all_holds_nothing_up(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (5.0, 0.0);
+        let old = world.running(1).await;
+        old.iter().for_each(|pod| pod.set(Way::Hangs));
+        world.pass(2).await;
+        let new = world.start("new", Way::Hangs);
+        assert!(world.within(90, |_| new.is_ready() || new.is_blocked()).await && new.is_ready(), "{:?}", new.health());
+    });
+}
+
 fn a_transform_that_fails_for_one_topic_blocks(tier: Tier) {
     in_worlds(tier, async |world| {
         (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
@@ -198,6 +254,11 @@ in_tiers! {
     one_tenants_failures_block_no_rollout,
     one_key_is_enough_to_block_a_worker_that_does_worse,
     one_key_is_enough_to_prove_a_good_worker,
+    a_slow_database_lets_no_wrong_worker_pass,
+    a_slow_database_lets_a_good_worker_prove_itself,
+    rare_retries_let_no_wrong_worker_pass,
+    a_request_without_a_response_lets_no_wrong_worker_pass,
+    a_receiver_that_hangs_for_all_holds_nothing_up,
     a_worker_that_does_worse_stays_out_while_the_old_ones_deliver,
     a_blocked_worker_gets_its_chance_when_the_receiver_moves,
     a_block_outlasts_an_outage_and_ends_with_a_success,

@@ -187,6 +187,14 @@ impl Candidate {
         .map(|(destination, _)| destination)
     }
 
+    /// Whether a message has reached this worker or a twin, and will soon show if such a destination works for it.
+    fn awaits_result(&self, situation: &Situation<'_>) -> bool {
+        situation.own.destinations().any(|(destination, own)| {
+            let is_awaited_by = |twin: &WorkerRecord| twin.shows(destination, |it| it.awaits_result);
+            self.is_open(destination, own, situation) && (own.awaits_result || situation.twins().any(is_awaited_by))
+        })
+    }
+
     /// Whether a trial could still show something.
     fn awaits_messages(&self, situation: &Situation<'_>) -> bool {
         let Situation { own, routes, results, .. } = situation;
@@ -202,10 +210,11 @@ impl Candidate {
 
     /// Once this worker is ready, the others of its template follow. So it must not overrule one that knows more.
     fn is_done(&self, situation: &Situation<'_>) -> bool {
-        let is_trial_over = || self.has_trial_lasted(self.failing(situation).next().is_some(), situation.now);
+        let is_long = self.failing(situation).next().is_some();
+        let is_trial_over = self.has_trial_lasted(is_long, situation.now) && !self.awaits_result(situation);
         situation.twins().all(|it| it.rollout.withheld.is_empty())
             && (!self.awaits_messages(situation)
-                || (is_trial_over() && situation.twins().all(|it| it.standing.trouble.is_none())))
+                || (is_trial_over && situation.twins().all(|it| it.standing.trouble.is_none())))
     }
 
     fn has_trial_lasted(&self, is_long: bool, now: Duration) -> bool {
