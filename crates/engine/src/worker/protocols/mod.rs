@@ -202,7 +202,8 @@ impl Protocols {
         let dispatcher = self.dispatcher.borrow().clone();
         let mut own = self.own.clone();
         if !own.standing.is_stopping {
-            self.decide(&mut own, &dispatcher, ownership.lanes_of(name), now);
+            let has_share = self.own.rollout.is_candidate && self.have_trials_their_lanes(ownership, name, lane_count);
+            self.decide(&mut own, &dispatcher, ownership.lanes_of(name), has_share, now);
         }
         let is_stored = ownership.workers.iter().any(|it| it.worker == name && it.health.as_ref() == Some(&self.text));
         let workers = Workers { ownership, own_name: name, lane_count, is_stored };
@@ -227,8 +228,25 @@ impl Protocols {
         }
     }
 
+    /// Whether this worker and all others on trial have their whole share. Idle lanes come first, because a busy one
+    /// moves only after its requests.
+    fn have_trials_their_lanes(&self, ownership: &LaneOwnership, name: &str, lane_count: u8) -> bool {
+        let aside = self.aside(Scope::Outbox, name);
+        let serving = Vec::from_iter(self.records(name).filter(|(worker, _)| !aside.iter().any(|it| it == worker)));
+        let share = (usize::from(lane_count) / serving.len().max(1)).max(1);
+        let on_trial = serving.iter().filter(|(_, it)| it.rollout.is_candidate).map(|(worker, _)| *worker);
+        on_trial.chain([name]).all(|worker| ownership.lanes_of(worker).len() as usize >= share)
+    }
+
     /// Writes the present findings into the record, and the decision that follows from them.
-    fn decide(&mut self, own: &mut WorkerRecord, dispatcher: &DispatcherState, lanes: LaneSet, now: Instant) {
+    fn decide(
+        &mut self,
+        own: &mut WorkerRecord,
+        dispatcher: &DispatcherState,
+        lanes: LaneSet,
+        has_share: bool,
+        now: Instant,
+    ) {
         let attempts = self.attempts.clone();
         let attempts = &mut *attempts.lock();
         let circumstances = Circumstances {
@@ -248,7 +266,7 @@ impl Protocols {
             self.decide_as_ready_worker(own, attempts, now)
         } else {
             let have_secrets_changed = self.findings.have_secrets_changed();
-            let moment = Moment { has_lanes: !lanes.is_empty(), have_secrets_changed, clock: self.check_clock };
+            let moment = Moment { has_share, have_secrets_changed, clock: self.check_clock };
             self.rollout.check(own, &self.peers, attempts, &moment)
         };
         if decision.tries_again {

@@ -56,6 +56,8 @@ enum Way {
     FailsSlowly,
     /// It connects, and each request times out.
     Hangs,
+    /// Each request succeeds after twenty seconds.
+    Slow,
 }
 
 struct Receiver {
@@ -74,6 +76,9 @@ impl Destination for Receiver {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         self.probe().await?;
+        if *self.way.lock().unwrap() == Way::Slow {
+            sleep(20 * SECOND).await;
+        }
         if *self.way.lock().unwrap() == Way::Hangs {
             sleep(30 * SECOND).await;
             return Err(Fault::ambiguous(FaultCode::Timeout, "no response").with_signal(Signal::TimedOut));
@@ -110,7 +115,7 @@ impl Destination for Receiver {
     async fn probe(&self) -> Result<(), Fault> {
         let way = *self.way.lock().unwrap();
         sleep(if way == Way::DropsPackets { 10 * SECOND } else { SECOND / 50 }).await;
-        let connects = matches!(way, Way::Open | Way::Status(_) | Way::FailsSlowly | Way::Hangs);
+        let connects = !matches!(way, Way::ClosedPort | Way::DropsPackets);
         self.failures.fetch_add(usize::from(!connects), Ordering::SeqCst);
         if connects { Ok(()) } else { Err(Fault::not_connected(FaultCode::Connect, "no connection")) }
     }

@@ -193,6 +193,21 @@ fn a_request_without_a_response_lets_no_wrong_worker_pass(tier: Tier) {
     in_worlds(tier, async |world| one_key_blocks(world, Way::Hangs, 90).await);
 }
 
+/// The lane of the key moves only after the request of its old owner.
+fn a_slow_receiver_lets_no_wrong_worker_pass(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        let (workers, key) = (world.any(&[1, 5]), world.rng.random());
+        let old = world.running(workers).await;
+        old.iter().for_each(|pod| pod.set(Way::Slow));
+        let seconds = world.rng.random_range(25..45);
+        send_each_second(world, key, seconds).await;
+        let new = Vec::from_iter((0..world.any(&[1, 2])).map(|_| world.start("new", Way::Status(404))));
+        send_each_second(world, key, 70).await;
+        assert!(new.iter().all(Pod::is_blocked), "{:?}", new[0].health());
+    });
+}
+
 fn a_receiver_that_hangs_for_all_holds_nothing_up(tier: Tier) {
     in_worlds(tier, async |world| {
         (world.messages_per_second, world.share_of_bad) = (5.0, 0.0);
@@ -258,6 +273,7 @@ in_tiers! {
     a_slow_database_lets_a_good_worker_prove_itself,
     rare_retries_let_no_wrong_worker_pass,
     a_request_without_a_response_lets_no_wrong_worker_pass,
+    a_slow_receiver_lets_no_wrong_worker_pass,
     a_receiver_that_hangs_for_all_holds_nothing_up,
     a_worker_that_does_worse_stays_out_while_the_old_ones_deliver,
     a_blocked_worker_gets_its_chance_when_the_receiver_moves,

@@ -29,9 +29,9 @@ use crate::{
     },
 };
 
-/// How long a trial waits for messages once it has lanes.
+/// How long a trial waits for messages once it has its lanes.
 const TRIAL: Duration = Duration::from_secs(8);
-/// The limit of a trial without lanes, with too few failures for a result, or with an objection that a later message may end.
+/// The limit of a trial without those lanes, with too few failures for a result, or with an objection that a later message may end.
 const TRIAL_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed trial. It doubles with each one, because they delay messages.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -53,7 +53,8 @@ pub struct Situation<'a> {
     pub is_interrupted: bool,
     /// Its routes make no copies that the running workers could not deliver.
     pub may_deliver: bool,
-    pub has_lanes: bool,
+    /// The workers on trial have all lanes that they should get.
+    pub has_share: bool,
     pub have_secrets_changed: bool,
     pub now: Duration,
 }
@@ -251,7 +252,7 @@ impl Candidate {
                 Phase::Pause { since: now }
             }
             Phase::Trial { since, lanes_since } => {
-                Phase::Trial { since, lanes_since: lanes_since.or(situation.has_lanes.then_some(now)) }
+                Phase::Trial { since, lanes_since: lanes_since.or(situation.has_share.then_some(now)) }
             }
             Phase::Pause { since } if now < since + pause => self.phase,
             Phase::Pause { .. } | Phase::Checking => Phase::Trial { since: now, lanes_since: None },

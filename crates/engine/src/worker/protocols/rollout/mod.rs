@@ -53,7 +53,7 @@ pub(super) struct Rollout {
 
 /// What a candidate knows of itself besides the records.
 pub(super) struct Moment {
-    pub has_lanes: bool,
+    pub has_share: bool,
     pub have_secrets_changed: bool,
     pub clock: Duration,
 }
@@ -207,7 +207,7 @@ impl Rollout {
             stored: self.stored.as_ref(),
             is_interrupted: peers.has_lost_one || !self.remote_workers.is_empty(),
             may_deliver: fan_outs.flatten().all(can_go_back),
-            has_lanes: at.has_lanes,
+            has_share: at.has_share,
             have_secrets_changed: at.have_secrets_changed,
             now: at.clock,
         });
