@@ -161,6 +161,11 @@ impl Attempts {
 }
 
 impl DestinationAttempts {
+    /// The time and the lane of its latest delivery, if it is in use.
+    pub fn latest(&self, now: Instant) -> Option<(Instant, Lane)> {
+        self.delivered_at.filter(|at| now - *at < IN_USE_FOR).zip(self.lane)
+    }
+
     pub fn forget_failures(&mut self) {
         (self.failures, self.bad_lanes) = (None, LaneSet::EMPTY);
     }

@@ -33,7 +33,7 @@ use queuebox_core::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
-pub use self::protocol::{Action, Response, Statement, Step, TableLanes};
+pub use self::protocol::{Action, ForTrial, Response, Statement, Step, TableLanes};
 use self::{
     assignment::{Me, StandBy},
     lanes::{LaneState, Lanes},
@@ -322,10 +322,10 @@ impl Coordinator {
         let owned = seen.ownership.lanes_of(&self.fence.worker);
         self.drain(table, LaneSet::first(self.lane_count).minus(owned));
         let received = self.lanes(table).note_owners(owned);
-        let mut givable = self.lanes(table).in_order_of_leaving(&seen.give_first);
+        let mut givable = self.lanes(table).in_order_of_leaving(&seen.trial.give_first);
         if !seen.aside.contains(&self.fence.worker) {
             // The messages of these lanes have just waited for one move, and must not wait for two.
-            givable.retain(|lane| !received.contains(*lane));
+            givable.retain(|lane| !received.contains(*lane) && !seen.trial.keeps_all);
         }
         let me = Me {
             worker: &self.fence.worker,
@@ -335,6 +335,7 @@ impl Coordinator {
             aside: &seen.aside,
         };
         let mut plan = assignment::plan(&seen.ownership, me, &givable);
+        plan.give.extend(seen.trial.owed.clone());
         let leaving = self.lanes(table).set_successors(plan.give);
         self.drain(table, leaving);
         self.activate(table, owned.minus(leaving), LaneState::Idle);

@@ -42,8 +42,8 @@ pub enum Statement {
 pub enum Response {
     Registered,
     Lanes {
-        outbox: TableLanes,
-        inbox: TableLanes,
+        outbox: Box<TableLanes>,
+        inbox: Box<TableLanes>,
         /// The lanes of the outbox whose rows are known to fit this worker's routes.
         checked: LaneSet,
         /// No worker waits for a decision of this one, and all others announce their changes.
@@ -59,6 +59,16 @@ pub struct TableLanes {
     pub ownership: LaneOwnership,
     /// The workers that get no lanes.
     pub aside: Vec<String>,
+    pub trial: ForTrial,
+}
+
+/// What the rollout check of a new worker changes about the lanes that this one gives away.
+#[derive(Default)]
+pub struct ForTrial {
     /// If this worker gives active lanes away, these go first.
     pub give_first: Vec<Lane>,
+    /// A lane that goes to the named worker, whatever the shares are.
+    pub owed: Option<(Lane, String)>,
+    /// This worker is on trial. It keeps lanes beyond its share, because any of them may bring its only message.
+    pub keeps_all: bool,
 }

@@ -20,7 +20,7 @@ use crate::{
     metrics::Metrics,
     outbox::{Share, dispatcher::Command, evidence::consensus::Consensus},
     worker::{
-        coordination::{Response, Statement, TableLanes},
+        coordination::{ForTrial, Response, Statement, TableLanes},
         protocols::Protocols,
     },
 };
@@ -121,12 +121,12 @@ impl Statements {
         });
         Ok(Response::Lanes {
             is_settled: self.health.is_settled(&outbox),
-            outbox: TableLanes {
+            outbox: Box::new(TableLanes {
                 ownership: outbox,
                 aside: aside(Scope::Outbox),
-                give_first: self.health.lanes_for_a_trial(),
-            },
-            inbox: TableLanes { ownership: inbox, aside: aside(Scope::Inbox), give_first: Vec::new() },
+                trial: self.health.lanes_for_a_trial(),
+            }),
+            inbox: Box::new(TableLanes { ownership: inbox, aside: aside(Scope::Inbox), trial: ForTrial::default() }),
             checked: self.health.checked_lanes,
         })
     }

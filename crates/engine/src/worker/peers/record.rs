@@ -93,6 +93,12 @@ pub struct RolloutSection {
     /// For each of its destinations that the running workers lack, the one from which it takes over a topic.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub predecessors: BTreeMap<String, String>,
+    /// The destinations for which its trial has had no message, by the names that the running workers know.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub wanted_lanes: BTreeSet<Connector>,
+    /// It has delivered to such a destination, and has yet to give that lane to the new worker.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub owes_lane: bool,
 }
 
 /// Whether a worker wants lanes.
@@ -192,6 +198,11 @@ impl WorkerRecord {
     /// What it knows about a connector, even if a user has paused that.
     pub fn evidence(&self, connector: &Connector) -> Option<&Evidence> {
         self.findings.connectors.get(connector).or_else(|| self.findings.paused.get(connector))
+    }
+
+    /// The destinations whose lanes it asks for. A worker that stops keeps its record, but asks for nothing.
+    pub fn wanted_lanes(&self) -> impl Iterator<Item = &Connector> {
+        self.rollout.wanted_lanes.iter().filter(|_| !self.standing.is_aside)
     }
 
     pub fn delivered_topics(&self) -> impl Iterator<Item = &String> {

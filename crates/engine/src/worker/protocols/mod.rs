@@ -24,7 +24,7 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuebox_core::{
-    Fault, Lane, LaneSet,
+    Fault, LaneSet,
     ports::{Scope, Store, lanes::LaneOwnership},
     routing::Router,
 };
@@ -38,10 +38,11 @@ pub use self::{
 use self::{
     findings::{Circumstances, Gatherer},
     limits::Limits,
-    rollout::{Moment, Rollout},
+    rollout::{Handover, Moment, Rollout},
     serving::{Decision, Serving},
 };
 use super::{
+    coordination::ForTrial,
     peers::{Connector, Peers, RELEASE, RolloutSection, Standing, WorkerRecord},
     shares::Workers,
     surveyed::Surveyed,
@@ -99,6 +100,7 @@ pub(super) struct Protocols {
     summary: Arc<str>,
     findings: Gatherer,
     rollout: Rollout,
+    handover: Handover,
     serving: Serving,
     limits: Limits,
     figures: FigureCounter,
@@ -148,6 +150,7 @@ impl Protocols {
             summary: Arc::default(),
             findings: Gatherer::new(check.unwrap_or_else(|| config.clone())),
             rollout,
+            handover: Handover::default(),
             serving: Serving::default(),
             limits: Limits::new(&config),
             figures,
@@ -202,8 +205,7 @@ impl Protocols {
         let dispatcher = self.dispatcher.borrow().clone();
         let mut own = self.own.clone();
         if !own.standing.is_stopping {
-            let has_share = self.own.rollout.is_candidate && self.have_trials_their_lanes(ownership, name, lane_count);
-            self.decide(&mut own, &dispatcher, ownership.lanes_of(name), has_share, now);
+            self.decide(&mut own, &dispatcher, ownership.lanes_of(name), now);
         }
         let is_stored = ownership.workers.iter().any(|it| it.worker == name && it.health.as_ref() == Some(&self.text));
         let workers = Workers { ownership, own_name: name, lane_count, is_stored };
@@ -228,25 +230,8 @@ impl Protocols {
         }
     }
 
-    /// Whether this worker and all others on trial have their whole share. Idle lanes come first, because a busy one
-    /// moves only after its requests.
-    fn have_trials_their_lanes(&self, ownership: &LaneOwnership, name: &str, lane_count: u8) -> bool {
-        let aside = self.aside(Scope::Outbox, name);
-        let serving = Vec::from_iter(self.records(name).filter(|(worker, _)| !aside.iter().any(|it| it == worker)));
-        let share = (usize::from(lane_count) / serving.len().max(1)).max(1);
-        let on_trial = serving.iter().filter(|(_, it)| it.rollout.is_candidate).map(|(worker, _)| *worker);
-        on_trial.chain([name]).all(|worker| ownership.lanes_of(worker).len() as usize >= share)
-    }
-
     /// Writes the present findings into the record, and the decision that follows from them.
-    fn decide(
-        &mut self,
-        own: &mut WorkerRecord,
-        dispatcher: &DispatcherState,
-        lanes: LaneSet,
-        has_share: bool,
-        now: Instant,
-    ) {
+    fn decide(&mut self, own: &mut WorkerRecord, dispatcher: &DispatcherState, lanes: LaneSet, now: Instant) {
         let attempts = self.attempts.clone();
         let attempts = &mut *attempts.lock();
         let circumstances = Circumstances {
@@ -263,10 +248,12 @@ impl Protocols {
         self.rollout.report(own, &self.own, &self.peers, attempts, now);
         let decision = if self.rollout.has_passed() {
             attempts.endings.trial = None;
+            self.handover.update(&self.peers, &self.config, attempts, lanes, now);
+            own.rollout.owes_lane = self.handover.owed(&self.peers).is_some();
             self.decide_as_ready_worker(own, attempts, now)
         } else {
             let have_secrets_changed = self.findings.have_secrets_changed();
-            let moment = Moment { has_share, have_secrets_changed, clock: self.check_clock };
+            let moment = Moment { has_lanes: !lanes.is_empty(), have_secrets_changed, clock: self.check_clock };
             self.rollout.check(own, &self.peers, attempts, &moment)
         };
         if decision.tries_again {
@@ -326,11 +313,15 @@ impl Protocols {
         stopping.map(|(name, _)| name).chain(self.without_lanes(table, name)).map(str::to_owned).collect()
     }
 
-    /// The lanes of the outbox that a new worker should get first. Few keys could all miss its share, and then no
-    /// message would test it.
-    pub fn lanes_for_a_trial(&self) -> Vec<Lane> {
+    /// How lanes of the outbox get to a new worker. Few keys could all miss its share, and then no message would test it.
+    pub fn lanes_for_a_trial(&self) -> ForTrial {
         let has_candidate = self.peers.all().any(|it| it.rollout.is_candidate);
-        if has_candidate { self.attempts.lock().latest_lanes() } else { Vec::new() }
+        let may_pass = self.own.rollout.is_candidate && self.own.standing.trouble.is_none();
+        ForTrial {
+            give_first: if has_candidate { self.attempts.lock().latest_lanes() } else { Vec::new() },
+            owed: self.handover.owed(&self.peers),
+            keeps_all: may_pass && self.peers.running().next().is_some(),
+        }
     }
 
     pub fn state(&self, name: &str) -> HealthState {

@@ -56,8 +56,8 @@ enum Way {
     FailsSlowly,
     /// It connects, and each request times out.
     Hangs,
-    /// Each request succeeds after twenty seconds.
-    Slow,
+    /// Each request succeeds after this many seconds.
+    Slow(u32),
 }
 
 struct Receiver {
@@ -76,8 +76,9 @@ impl Destination for Receiver {
 
     async fn publish(&self, delivery: Delivery) -> Result<(), Fault> {
         self.probe().await?;
-        if *self.way.lock().unwrap() == Way::Slow {
-            sleep(20 * SECOND).await;
+        let way = *self.way.lock().unwrap();
+        if let Way::Slow(seconds) = way {
+            sleep(seconds * SECOND).await;
         }
         if *self.way.lock().unwrap() == Way::Hangs {
             sleep(30 * SECOND).await;

@@ -148,22 +148,46 @@ fn one_key_is_enough_to_prove_a_good_worker(tier: Tier) {
     });
 }
 
-/// Starts one new worker or two next to the running ones. Only one key has messages.
-async fn roll_out_with_one_key(world: &mut World, way: Way, seconds: u32) -> (Vec<Pod>, Vec<Pod>) {
-    (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
-    let (workers, key) = (world.any(&[1, 5]), world.rng.random());
-    let old = world.running(workers).await;
-    assert!(world.within(120, |world| old.iter().all(Pod::is_ready) && world.has_delivered_all()).await);
-    send_each_second(world, key, 30).await;
-    let new = Vec::from_iter((0..world.any(&[1, 2])).map(|_| world.start("new", way)));
-    send_each_second(world, key, seconds).await;
-    (old, new)
+/// The running workers of a Relay in which only one key has messages.
+struct OneKey {
+    old: Vec<Pod>,
+    key: u32,
+}
+
+impl OneKey {
+    async fn start(world: &mut World, fleets: &[usize], way: Way) -> Self {
+        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
+        let (workers, key) = (world.any(fleets), world.rng.random());
+        let old = world.running(workers).await;
+        assert!(world.within(120, |world| old.iter().all(Pod::is_ready) && world.has_delivered_all()).await);
+        old.iter().for_each(|pod| pod.set(way));
+        let seconds = world.rng.random_range(30..50);
+        send_each_second(world, key, seconds).await;
+        Self { old, key }
+    }
+
+    /// Starts one new worker or two, and returns them after this many seconds.
+    async fn roll_out(&self, world: &mut World, way: Way, seconds: u32) -> Vec<Pod> {
+        let new = Vec::from_iter((0..world.any(&[1, 2])).map(|_| world.start("new", way)));
+        send_each_second(world, self.key, seconds).await;
+        new
+    }
+
+    async fn blocks(&self, world: &mut World, way: Way, seconds: u32) {
+        let new = self.roll_out(world, way, seconds).await;
+        assert!(new.iter().all(Pod::is_blocked), "{:?}", new[0].health());
+        self.old.iter().for_each(|pod| pod.set(Way::Open));
+        assert!(world.within(600, |world| world.has_delivered_all()).await, "messages wait for it");
+    }
+
+    async fn proves(&self, world: &mut World, seconds: u32) {
+        let new = self.roll_out(world, Way::Open, seconds).await;
+        assert!(new.iter().all(|pod| pod.is_ready() && pod.health().unproven.is_empty()), "{:?}", new[0].health());
+    }
 }
 
 async fn one_key_blocks(world: &mut World, way: Way, seconds: u32) {
-    let (_old, new) = roll_out_with_one_key(world, way, seconds).await;
-    assert!(new.iter().all(Pod::is_blocked), "{:?}", new[0].health());
-    assert!(world.within(600, |world| world.has_delivered_all()).await, "messages wait for it");
+    OneKey::start(world, &[1, 5], Way::Open).await.blocks(world, way, seconds).await;
 }
 
 fn a_slow_database_lets_no_wrong_worker_pass(tier: Tier) {
@@ -176,8 +200,7 @@ fn a_slow_database_lets_no_wrong_worker_pass(tier: Tier) {
 fn a_slow_database_lets_a_good_worker_prove_itself(tier: Tier) {
     in_worlds(tier, async |world| {
         world.round_trip = Some(world.any(&[SECOND / 5, SECOND / 2, SECOND]));
-        let (_old, new) = roll_out_with_one_key(world, Way::Open, 60).await;
-        assert!(new.iter().all(|pod| pod.is_ready() && pod.health().unproven.is_empty()), "{:?}", new[0].health());
+        OneKey::start(world, &[1, 5], Way::Open).await.proves(world, 60).await;
     });
 }
 
@@ -196,15 +219,32 @@ fn a_request_without_a_response_lets_no_wrong_worker_pass(tier: Tier) {
 /// The lane of the key moves only after the request of its old owner.
 fn a_slow_receiver_lets_no_wrong_worker_pass(tier: Tier) {
     in_worlds(tier, async |world| {
-        (world.messages_per_second, world.share_of_bad) = (0.0, 0.0);
-        let (workers, key) = (world.any(&[1, 5]), world.rng.random());
-        let old = world.running(workers).await;
-        old.iter().for_each(|pod| pod.set(Way::Slow));
-        let seconds = world.rng.random_range(25..45);
-        send_each_second(world, key, seconds).await;
-        let new = Vec::from_iter((0..world.any(&[1, 2])).map(|_| world.start("new", Way::Status(404))));
-        send_each_second(world, key, 70).await;
-        assert!(new.iter().all(Pod::is_blocked), "{:?}", new[0].health());
+        let seconds = world.any(&[12, 20, 28]);
+        OneKey::start(world, &[1, 5, 11], Way::Slow(seconds)).await.blocks(world, Way::Status(404), 70).await;
+    });
+}
+
+/// Most workers of these fleets keep their share of the lanes when another one joins.
+const LARGE_FLEETS: &[usize] = &[11, 17];
+
+fn a_large_fleet_lets_no_wrong_worker_pass(tier: Tier) {
+    in_worlds(tier, async |world| {
+        OneKey::start(world, LARGE_FLEETS, Way::Open).await.blocks(world, Way::Status(404), 50).await;
+    });
+}
+
+fn a_large_fleet_lets_a_good_worker_prove_itself(tier: Tier) {
+    in_worlds(tier, async |world| OneKey::start(world, LARGE_FLEETS, Way::Open).await.proves(world, 16).await);
+}
+
+fn a_large_fleet_without_messages_holds_nothing_up(tier: Tier) {
+    in_worlds(tier, async |world| {
+        let fleet = OneKey::start(world, LARGE_FLEETS, Way::Open).await;
+        world.pass(2).await;
+        let new = world.start("new", Way::Open);
+        assert!(world.within(16, |_| new.is_ready()).await, "{:?}", new.health());
+        let has_its_share = |pod: &Pod| pod.lanes().abs_diff(64 / (fleet.old.len() as u32 + 1)) <= 1;
+        assert!(world.within(5, |_| fleet.old.iter().chain([&new]).all(has_its_share)).await);
     });
 }
 
@@ -274,6 +314,9 @@ in_tiers! {
     rare_retries_let_no_wrong_worker_pass,
     a_request_without_a_response_lets_no_wrong_worker_pass,
     a_slow_receiver_lets_no_wrong_worker_pass,
+    a_large_fleet_lets_no_wrong_worker_pass,
+    a_large_fleet_lets_a_good_worker_prove_itself,
+    a_large_fleet_without_messages_holds_nothing_up,
     a_receiver_that_hangs_for_all_holds_nothing_up,
     a_worker_that_does_worse_stays_out_while_the_old_ones_deliver,
     a_blocked_worker_gets_its_chance_when_the_receiver_moves,

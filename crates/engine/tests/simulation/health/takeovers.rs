@@ -11,7 +11,7 @@ use queuebox_core::{
     retry::RetrySchedule,
 };
 use queuebox_engine::{
-    config::{BreakerSettings, OutboxSettings},
+    config::{BreakerSettings, OutboxSettings, RelayConfig},
     worker::protocols::HealthOptions,
 };
 use rand::RngExt;
@@ -27,6 +27,17 @@ use crate::{
 
 /// Starts a pod with the manifests `version`, whose judged receiver has the name `destination`.
 fn start(world: &mut World, version: &str, destination: &str, fans_out: bool, way: Way) -> Pod {
+    start_with(world, version, destination, fans_out, way, |_| {})
+}
+
+fn start_with(
+    world: &mut World,
+    version: &str,
+    destination: &str,
+    fans_out: bool,
+    way: Way,
+    change: fn(&mut RelayConfig),
+) -> Pod {
     let receiver = Arc::new(Receiver { way: Mutex::new(way), failures: 0.into(), arrived: world.arrived.clone() });
     let health = HealthOptions { template: Some(version.to_owned()), is_candidate: true, ..HealthOptions::default() };
     let line = line(&world.database, Weather { lists_writers: true, ..Weather::CALM });
@@ -46,6 +57,7 @@ fn start(world: &mut World, version: &str, destination: &str, fans_out: bool, wa
         }
         relay.destinations.insert(destination.to_owned(), judged);
         relay.routes[0].destinations = relay.destinations.keys().cloned().collect();
+        change(relay);
     });
     Pod { worker, receiver }
 }
@@ -112,6 +124,21 @@ fn a_right_successor_becomes_ready_and_gets_the_waiting_copies(tier: Tier) {
     });
 }
 
+/// The running workers keep delivering to `partner`, and no lane brings the new one a message for it.
+fn a_destination_that_loses_its_route_holds_nothing_up(tier: Tier) {
+    in_worlds(tier, async |world| {
+        (world.messages_per_second, world.share_of_bad) = (5.0, 0.0);
+        let to_partner = |relay: &mut RelayConfig| relay.routes[0].destinations = vec!["partner".to_owned()];
+        let to_api = |relay: &mut RelayConfig| relay.routes[0].destinations = vec!["api".to_owned()];
+        let workers = world.any(&[1, 5]);
+        let _old =
+            Vec::from_iter((0..workers).map(|_| start_with(world, "1/old", "partner", true, Way::Open, to_partner)));
+        world.pass(15).await;
+        let new = start_with(world, "2/new", "partner", true, Way::Open, to_api);
+        assert!(world.within(16, |_| new.is_ready()).await, "{:?}", new.health());
+    });
+}
+
 fn a_revert_takes_the_waiting_copies_back(tier: Tier) {
     in_worlds(tier, async |world| {
         let (old, fans_out) = running(world).await;
@@ -142,5 +169,6 @@ in_tiers! {
     without_full:
     a_wrong_successor_is_blocked_and_costs_no_message,
     a_right_successor_becomes_ready_and_gets_the_waiting_copies,
+    a_destination_that_loses_its_route_holds_nothing_up,
     a_revert_takes_the_waiting_copies_back,
 }

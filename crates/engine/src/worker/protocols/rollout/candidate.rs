@@ -29,9 +29,11 @@ use crate::{
     },
 };
 
-/// How long a trial waits for messages once it has its lanes.
+/// How long a trial waits for messages once it has lanes, and after the last one that it has asked for.
 const TRIAL: Duration = Duration::from_secs(8);
-/// The limit of a trial without those lanes, with too few failures for a result, or with an objection that a later message may end.
+/// A trial without messages [asks for lanes](super::handover) after this long. The answers must come before its end.
+const ASKS_AFTER: Duration = Duration::from_secs(3);
+/// The limit of a trial without lanes, with too few failures for a result, or with an objection that a later message may end.
 const TRIAL_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed trial. It doubles with each one, because they delay messages.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -53,8 +55,7 @@ pub struct Situation<'a> {
     pub is_interrupted: bool,
     /// Its routes make no copies that the running workers could not deliver.
     pub may_deliver: bool,
-    /// The workers on trial have all lanes that they should get.
-    pub has_share: bool,
+    pub has_lanes: bool,
     pub have_secrets_changed: bool,
     pub now: Duration,
 }
@@ -67,6 +68,8 @@ pub struct Candidate {
     /// When it has last seen a running worker, or has taken over the check from another pod.
     compared_at: Option<Duration>,
     is_interrupted: bool,
+    /// The destinations of the running workers whose lanes it asks for.
+    pub wanted_lanes: BTreeSet<Connector>,
 }
 
 #[derive(Default, Clone, Copy)]
@@ -76,6 +79,8 @@ enum Phase {
     Trial {
         since: Duration,
         lanes_since: Option<Duration>,
+        /// When a running worker last owed it a lane.
+        owed_at: Option<Duration>,
     },
     Pause {
         since: Duration,
@@ -96,6 +101,11 @@ impl Situation<'_> {
     pub fn running_shows(&self, connector: &Connector, test: impl Fn(&Evidence) -> bool) -> bool {
         let predecessor = self.own.predecessor(connector);
         self.running().any(|it| it.shows(predecessor.as_ref().unwrap_or(connector), &test))
+    }
+
+    /// Whether this worker or a twin has such evidence.
+    fn template_shows(&self, connector: &Connector, test: impl Fn(&Evidence) -> bool) -> bool {
+        self.twins().chain([self.own]).any(|it| it.evidence(connector).is_some_and(&test))
     }
 
     pub fn delivered_by_others(&self) -> impl Iterator<Item = &String> {
@@ -156,6 +166,7 @@ impl Candidate {
         if !is_checking && self.objections.is_empty() && self.is_done(situation) {
             return (Decision::default(), RolloutState::Admitted);
         }
+        self.wanted_lanes = self.find_wanted_lanes(situation);
         let has_trial = matches!(self.phase, Phase::Trial { .. });
         let tries_again = has_trial && !had_trial;
         if tries_again {
@@ -179,11 +190,10 @@ impl Candidate {
 
     /// Those of these destinations at which messages have failed. A twin counts too, because it may soon have an objection.
     fn failing<'a>(&'a self, situation: &'a Situation<'_>) -> impl Iterator<Item = &'a Connector> {
-        let fails = |it: &Evidence| it.deliveries == Deliveries::Fail;
         let all = situation.own.destinations().chain(&situation.own.findings.paused);
         all.filter(move |(destination, own)| {
-            let fails_for = |twin: &WorkerRecord| twin.evidence(destination).is_some_and(fails);
-            self.is_open(destination, own, situation) && (fails(own) || situation.twins().any(fails_for))
+            self.is_open(destination, own, situation)
+                && situation.template_shows(destination, |it| it.deliveries == Deliveries::Fail)
         })
         .map(|(destination, _)| destination)
     }
@@ -191,22 +201,38 @@ impl Candidate {
     /// Whether a message has reached this worker or a twin, and will soon show if such a destination works for it.
     fn awaits_result(&self, situation: &Situation<'_>) -> bool {
         situation.own.destinations().any(|(destination, own)| {
-            let is_awaited_by = |twin: &WorkerRecord| twin.shows(destination, |it| it.awaits_result);
-            self.is_open(destination, own, situation) && (own.awaits_result || situation.twins().any(is_awaited_by))
+            self.is_open(destination, own, situation) && situation.template_shows(destination, |it| it.awaits_result)
         })
+    }
+
+    /// The destinations that the running workers use, and that a message could prove.
+    fn awaited<'a>(&'a self, situation: &'a Situation<'_>) -> impl Iterator<Item = &'a Connector> {
+        let all = situation.own.destinations().filter(|(destination, own)| {
+            let is_in_use = situation.running_shows(destination, |it| it.delivers() && it.is_in_use);
+            situation.may_deliver && is_in_use && own.connects() && self.is_open(destination, own, situation)
+        });
+        all.map(|(destination, _)| destination)
     }
 
     /// Whether a trial could still show something.
     fn awaits_messages(&self, situation: &Situation<'_>) -> bool {
-        let Situation { own, routes, results, .. } = situation;
-        let is_awaited = |(destination, own): (&Connector, &Evidence)| {
-            let is_in_use = situation.running_shows(destination, |it| it.delivers() && it.is_in_use);
-            is_in_use && own.connects() && self.is_open(destination, own, situation)
-        };
+        let Situation { routes, results, .. } = situation;
         let mut topics = situation.delivered_by_others().filter(|it| !self.objections.is_topic_excused(it));
         situation.is_interrupted
-            || (situation.may_deliver && own.destinations().any(is_awaited))
+            || self.awaited(situation).next().is_some()
             || topics.any(|topic| routes.needs_messages(topic, &results.used_routes))
+    }
+
+    /// A worker that may soon fail its trial asks for none, because their messages would wait.
+    fn find_wanted_lanes(&self, situation: &Situation<'_>) -> BTreeSet<Connector> {
+        let has_waited = matches!(self.phase, Phase::Trial { since, .. } if situation.now >= since + ASKS_AFTER);
+        let is_in_doubt =
+            !self.objections.is_empty() || self.failing(situation).next().is_some() || self.awaits_result(situation);
+        if !has_waited || is_in_doubt {
+            return BTreeSet::new();
+        }
+        let untried = self.awaited(situation).filter(|to| !situation.template_shows(to, |it| it.has_delivered));
+        untried.map(|it| situation.own.predecessor(it).unwrap_or_else(|| it.clone())).collect()
     }
 
     /// Once this worker is ready, the others of its template follow. So it must not overrule one that knows more.
@@ -219,8 +245,10 @@ impl Candidate {
     }
 
     fn has_trial_lasted(&self, is_long: bool, now: Duration) -> bool {
-        let Phase::Trial { since, lanes_since } = self.phase else { return false };
-        now >= since + TRIAL_MAX || (!is_long && lanes_since.is_some_and(|it| now >= it + TRIAL))
+        let Phase::Trial { since, lanes_since, owed_at } = self.phase else { return false };
+        let has_waited = |since| now >= since + TRIAL;
+        owed_at.is_none_or(has_waited)
+            && (now >= since + TRIAL_MAX || (!is_long && lanes_since.is_some_and(has_waited)))
     }
 
     fn next_phase(&mut self, situation: &Situation<'_>) -> Phase {
@@ -251,11 +279,13 @@ impl Candidate {
                 self.failed_trials += 1;
                 Phase::Pause { since: now }
             }
-            Phase::Trial { since, lanes_since } => {
-                Phase::Trial { since, lanes_since: lanes_since.or(situation.has_share.then_some(now)) }
-            }
+            Phase::Trial { since, lanes_since, owed_at } => Phase::Trial {
+                since,
+                lanes_since: lanes_since.or(situation.has_lanes.then_some(now)),
+                owed_at: situation.running().any(|it| it.rollout.owes_lane).then_some(now).or(owed_at),
+            },
             Phase::Pause { since } if now < since + pause => self.phase,
-            Phase::Pause { .. } | Phase::Checking => Phase::Trial { since: now, lanes_since: None },
+            Phase::Pause { .. } | Phase::Checking => Phase::Trial { since: now, lanes_since: None, owed_at: None },
         }
     }
 }

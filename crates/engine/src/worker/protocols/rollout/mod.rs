@@ -1,6 +1,7 @@
 //! A worker's part in the rollout check. As a new worker it is a [candidate], and as a running one it says what it delivers.
 
 mod candidate;
+mod handover;
 mod objections;
 mod remote;
 mod takeovers;
@@ -12,6 +13,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use queuebox_core::{Fault, blame::Part, ports::Store};
 use tokio::time::Instant;
 
+pub(super) use self::handover::Handover;
 pub use self::verdicts::Verdicts;
 use self::{
     candidate::{Candidate, Situation},
@@ -53,7 +55,7 @@ pub(super) struct Rollout {
 
 /// What a candidate knows of itself besides the records.
 pub(super) struct Moment {
-    pub has_share: bool,
+    pub has_lanes: bool,
     pub have_secrets_changed: bool,
     pub clock: Duration,
 }
@@ -175,6 +177,7 @@ impl Rollout {
             results.withheld.clear();
             own.rollout.used_routes.clone_from(&results.used_routes);
             own.rollout.withheld = self.candidate.withheld();
+            own.rollout.wanted_lanes.clone_from(&self.candidate.wanted_lanes);
             attempts.endings.trial = Some(results);
         }
         decision
@@ -207,7 +210,7 @@ impl Rollout {
             stored: self.stored.as_ref(),
             is_interrupted: peers.has_lost_one || !self.remote_workers.is_empty(),
             may_deliver: fan_outs.flatten().all(can_go_back),
-            has_share: at.has_share,
+            has_lanes: at.has_lanes,
             have_secrets_changed: at.have_secrets_changed,
             now: at.clock,
         });
