@@ -18,6 +18,8 @@ pub enum ProxyMode {
     Pass,
     /// Each piece passes this much later.
     Delay(Duration),
+    /// A new connection reaches the server this much later, as with a slow name server or login.
+    SlowStart(Duration),
     /// Nothing passes in either direction and nothing is closed, as with a dropped route.
     Stall,
     /// The same for a connection whose client sends this text, from that request on.
@@ -130,6 +132,10 @@ fn reset(stream: &TcpStream) {
 
 async fn serve(client: TcpStream, target: SocketAddr, mut rules: Rules) {
     rules.cuts.mark_unchanged();
+    let first_mode = *rules.mode.borrow();
+    if let ProxyMode::SlowStart(delay) = first_mode {
+        tokio::time::sleep(delay).await;
+    }
     let Ok(server) = TcpStream::connect(target).await else {
         reset(&client);
         return;

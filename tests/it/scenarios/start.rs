@@ -80,6 +80,23 @@ async fn start_gives_up_with_the_field(kind: Kind) {
     world.finish().await;
 }
 
+async fn a_login_may_take_as_long_as_connect_timeout(kind: Kind) {
+    let (world, proxy) = behind_a_proxy(kind).await;
+    // Longer than a health check waits.
+    proxy.set(ProxyMode::SlowStart(Duration::from_secs(4)));
+    let world = world.relay(json!({ "database": { "connectTimeout": "1s", "startupTimeout": "1s" } }));
+    let said = refused(&world).await;
+    assert!(said.contains("no response") && said.contains("1s"), "{said}");
+
+    let world = world.lease("30s").relay(json!({ "database": { "connectTimeout": null, "startupTimeout": null } }));
+    let worker = world.start().await;
+    let id = world.db.insert(OutboxRow::new("order", 1)).await;
+    world.db.wait_outbox(&id, "sent").await;
+    let is_healthy = async || (worker.get("/health/ready").await.status == 200).then_some(());
+    testkit::eventually("the worker is healthy", PATIENCE, is_healthy).await;
+    world.finish().await;
+}
+
 #[tokio::test]
 async fn all_errors_at_once() {
     let world = World::on(Kind::Sqlite)
@@ -168,6 +185,7 @@ async fn short_outage_makes_no_dead_letters(kind: Kind) {
 
 crate::support::on_mysql!(short_outage_makes_no_dead_letters);
 on_servers!(renames_exclude_migrations, start_waits_for_the_database, start_gives_up_with_the_field);
+on_servers!(a_login_may_take_as_long_as_connect_timeout);
 
 #[tokio::test]
 async fn a_file_that_will_vanish_is_used_only_if_the_manifest_names_it_on_sqlite() {

@@ -164,14 +164,14 @@ impl<C: Connector> Pool<C> {
     /// # Errors
     /// As [`Pool::get`], without further tries to open one.
     pub async fn get_or_reason(&self) -> Result<Pooled<C>, PoolError<C::Error>> {
-        match self.try_once(REASON_AFTER, LOOK_TIMEOUT).await {
+        match self.try_once(REASON_AFTER, self.timeout).await {
             Err(PoolError::TimedOut) => {}
             result => return result,
         }
         // Those who have the others may all be waiting for the server. When one can be opened, they are merely in use.
-        let opened = timeout(LOOK_TIMEOUT, self.connector().open()).await.map_err(|_| PoolError::Silent)?;
+        let opened = timeout(self.timeout, self.connector().open()).await.map_err(|_| PoolError::Silent)?;
         drop(opened.map_err(PoolError::Connect)?);
-        self.try_once(self.timeout.saturating_sub(REASON_AFTER), LOOK_TIMEOUT).await
+        self.try_once(self.timeout.saturating_sub(REASON_AFTER), self.timeout).await
     }
 
     /// The server is not what it was: idle connections are looked at before they are used again.
@@ -267,6 +267,7 @@ mod tests {
         /// So many tries are refused first.
         refuses: AtomicU32,
         password_is_wrong: bool,
+        login_time: Duration,
         broken: Mutex<Vec<u32>>,
     }
 
@@ -275,6 +276,7 @@ mod tests {
         type Error = &'static str;
 
         async fn open(&self) -> Result<u32, &'static str> {
+            sleep(self.login_time).await;
             if self.password_is_wrong {
                 return Err("password");
             }
@@ -346,5 +348,16 @@ mod tests {
         let began = Instant::now();
         assert!(matches!(pool(&server).get().await, Err(PoolError::Connect("password"))));
         assert_eq!(began.elapsed(), Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_login_may_take_as_long_as_the_timeout() {
+        let with_login_time =
+            |seconds| pool(&Arc::new(Server { login_time: Duration::from_secs(seconds), ..Server::default() }));
+        let slow = with_login_time(29);
+        let held = (slow.get_or_reason().await.unwrap(), slow.get().await.unwrap());
+        assert!(matches!(slow.get_or_reason().await, Err(PoolError::TimedOut)), "all are in use");
+        drop(held);
+        assert!(matches!(with_login_time(31).get_or_reason().await, Err(PoolError::Silent)));
     }
 }

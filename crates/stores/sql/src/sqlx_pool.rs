@@ -42,7 +42,7 @@ const UNUSED_FOR: Duration = Duration::from_secs(20);
 const FREED_EVERY: Duration = Duration::from_millis(500);
 /// A health check waits this long for a connection before it looks for the reason.
 pub const REASON_AFTER: Duration = Duration::from_millis(500);
-/// How long that look may take.
+/// How long that look may take once `connectTimeout` is over.
 const REASON_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Options<DB> = <<DB as Database>::Connection as Connection>::Options;
@@ -133,8 +133,9 @@ impl<DB: Database> SqlxPool<DB> {
 
     /// A connection. While the server refuses, it is tried until `connectTimeout` is over, so that a restart of the server goes unnoticed.
     ///
-    /// sqlx only says that time ran out, so `reason` is asked why: then, or after `reason_after`. `connect_error` adds the address
-    /// and a hint to an error. Among warm connections, one is preferred whose [`Link::has_settings`] is `with_settings`.
+    /// sqlx only says that time ran out, so `reason` is asked why: then, or after `reason_after`. Silence is no reason before
+    /// the time is over, because the login may be slow. `connect_error` adds the address and a hint to an error. Among warm
+    /// connections, one is preferred whose [`Link::has_settings`] is `with_settings`.
     pub async fn get<D: Driver<Error = sqlx::Error>, Reason: Future<Output = Option<Error<D>>>>(
         &self,
         with_settings: bool,
@@ -192,7 +193,10 @@ impl<DB: Database> SqlxPool<DB> {
                 let are_all_in_use =
                     Arc::strong_count(&self.links) > self.pool.options().get_max_connections() as usize;
                 let otherwise = if are_all_in_use { Error::Busy } else { Error::Sql(error) };
-                return Err(Box::pin(reason()).await.unwrap_or(otherwise));
+                return Err(match timeout(REASON_TIMEOUT, Box::pin(reason())).await {
+                    Ok(reason) => reason.unwrap_or(otherwise),
+                    Err(_) => connect_error(self.silence()),
+                });
             }
             Err(error @ sqlx::Error::PoolClosed) => return Err(Error::Sql(error)),
             Err(error) => return Err(connect_error(error)),
@@ -209,6 +213,12 @@ impl<DB: Database> SqlxPool<DB> {
             acquired: Instant::now(),
             _counted: self.links.clone(),
         })
+    }
+
+    fn silence(&self) -> sqlx::Error {
+        let limit = self.pool.options().get_acquire_timeout();
+        let text = format!("no response within database.connectTimeout ({limit:?})");
+        std::io::Error::new(std::io::ErrorKind::TimedOut, text).into()
     }
 
     fn take_warm(&self, with_settings: bool) -> Option<Link<DB>> {
@@ -238,18 +248,14 @@ impl<DB: Database> SqlxPool<DB> {
     }
 }
 
-/// Opens a connection outside the pool, and returns the error if that fails.
+/// Opens a connection outside the pool, and returns the error if that fails. The caller limits the time.
 pub async fn probe<DB: Database>(options: Options<DB>) -> Option<sqlx::Error> {
-    match timeout(REASON_TIMEOUT, Box::pin(options.connect())).await {
-        Ok(Err(error)) => Some(error),
-        Ok(Ok(conn)) => {
+    match Box::pin(options.connect()).await {
+        Err(error) => Some(error),
+        Ok(conn) => {
             // Not `close_hard`: over TLS it waits until the server ends the connection.
-            timeout(REASON_TIMEOUT, conn.close()).await.ok();
+            conn.close().await.ok();
             None
-        }
-        Err(_) => {
-            let silence = format!("no response within {}s", REASON_TIMEOUT.as_secs());
-            Some(std::io::Error::new(std::io::ErrorKind::TimedOut, silence).into())
         }
     }
 }

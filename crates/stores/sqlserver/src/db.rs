@@ -40,14 +40,16 @@ pub type Results = Vec<Vec<Row>>;
 /// The pool and what statements need to know.
 pub struct Db {
     pool: Pool<Server>,
+    connect_timeout: Duration,
     timeout: Duration,
 }
 
 impl Db {
     /// Opens nothing yet.
     pub fn new(config: Arc<SqlServerConfig>) -> Self {
-        let (size, patience, timeout) = (config.pool_size, config.connect_timeout, config.statement_timeout);
-        Self { pool: Pool::new(Server { config, limit: Some(SessionLimit::new(size)) }, size, patience), timeout }
+        let (size, connect_timeout, timeout) = (config.pool_size, config.connect_timeout, config.statement_timeout);
+        let pool = Pool::new(Server { config, limit: Some(SessionLimit::new(size)) }, size, connect_timeout);
+        Self { pool, connect_timeout, timeout }
     }
 
     /// Open connections, idle ones, callers that wait.
@@ -67,13 +69,13 @@ impl Db {
 
     /// A connection of the pool.
     pub async fn conn(&self) -> Result<Conn, Error> {
-        let inner = self.pool.get().await.map_err(no_connection)?;
+        let inner = self.pool.get().await.map_err(|error| no_connection(error, self.connect_timeout))?;
         Ok(Conn { inner, timeout: self.timeout })
     }
 
     /// A connection, or soon the reason why there is none.
     pub async fn conn_or_reason(&self) -> Result<Conn, Error> {
-        let inner = self.pool.get_or_reason().await.map_err(no_connection)?;
+        let inner = self.pool.get_or_reason().await.map_err(|error| no_connection(error, self.connect_timeout))?;
         Ok(Conn { inner, timeout: self.timeout })
     }
 
@@ -100,11 +102,11 @@ impl Db {
     }
 }
 
-fn no_connection(error: PoolError<Error>) -> Error {
+fn no_connection(error: PoolError<Error>, connect_timeout: Duration) -> Error {
     match error {
         PoolError::TimedOut => Error::Busy,
         PoolError::Closed => Error::Closed,
-        PoolError::Silent => Error::Timeout(ADDRESS_TIMEOUT),
+        PoolError::Silent => Error::Timeout(connect_timeout),
         PoolError::Connect(error) => error,
     }
 }
