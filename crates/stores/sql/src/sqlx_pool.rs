@@ -178,11 +178,17 @@ impl<DB: Database> SqlxPool<DB> {
                 }
             }
         };
+        // Boxed: the future of every statement would have room for a whole login, and so would its stack.
+        let mut opening = Box::pin(self.pool.acquire());
         let acquired = tokio::select! {
             biased;
-            // Boxed: the future of every statement would have room for a whole login, and so would its stack.
-            acquired = Box::pin(self.pool.acquire()) => acquired,
-            inner = freed => Ok(inner),
+            acquired = &mut opening => acquired,
+            inner = freed => {
+                // A slow login goes on, or the pool would never grow. MySQL also blocks a host that abandons many.
+                let mut closed = self.pool.close_event();
+                tokio::spawn(async move { drop(closed.do_until(opening).await) });
+                Ok(inner)
+            }
             // Without a reason the server is there, and all connections are in use.
             Some(error) = early_reason => return Err(error),
         };
