@@ -88,6 +88,12 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
         Err(fault) => return vec![unreachable_database(&fault)],
     };
     let store = opened.store;
+    if let Err(fault) = store.ping().await
+        && matches!(fault.code, FaultCode::Connection | FaultCode::Timeout | FaultCode::Login)
+    {
+        store.close().await;
+        return vec![failed_database(&loaded.relay, &fault)];
+    }
     let examining = async {
         let mut findings = store.examine().await?;
         findings.extend(connections::examine(&loaded.relay, store.as_ref()).await);
@@ -117,18 +123,18 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
         }
         Ok::<_, Fault>(findings)
     };
-    let (server, examined) = tokio::join!(
-        tokio::time::timeout(PROBE_MAX, store.unsupported_server()),
-        tokio::time::timeout(PROBE_MAX, examining)
-    );
+    // The checks may need a further connection.
+    let limit = PROBE_MAX + loaded.relay.database.connect_timeout;
+    let (server, examined) =
+        tokio::join!(tokio::time::timeout(limit, store.unsupported_server()), tokio::time::timeout(limit, examining));
     let is_reachable = matches!(examined, Ok(Ok(_)));
     let mut examined = match examined {
         Ok(Ok(findings)) => findings,
-        Ok(Err(fault)) => match token_login_fix(&loaded.relay, &fault) {
-            Some(fix) => vec![finding("database", Level::Error, &fault.detail, Some(fix))],
-            None => vec![unreachable_database(&fault)],
-        },
-        Err(_) => vec![unreachable_database(&Fault::transient(FaultCode::Timeout, "no response within 10s"))],
+        Ok(Err(fault)) => vec![failed_database(&loaded.relay, &fault)],
+        Err(_) => {
+            let silence = format!("no response within {}s", limit.as_secs());
+            vec![unreachable_database(&Fault::transient(FaultCode::Timeout, silence))]
+        }
     };
     if is_reachable {
         examined.extend(triggers(store.as_ref()).await);
@@ -234,6 +240,13 @@ async fn messages(store: &dyn Store) -> Result<Vec<Finding>, Fault> {
         finding("dead letters", Level::Ok, "none", None)
     };
     Ok(vec![workers, letters])
+}
+
+fn failed_database(relay: &Relay, fault: &Fault) -> Finding {
+    match token_login_fix(relay, fault) {
+        Some(fix) => finding("database", Level::Error, &fault.detail, Some(fix)),
+        None => unreachable_database(fault),
+    }
 }
 
 fn unreachable_database(fault: &Fault) -> Finding {

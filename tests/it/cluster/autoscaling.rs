@@ -8,13 +8,15 @@ use std::{
 use queuebox_testkit as testkit;
 use serde_json::{Value, json};
 
-use super::{node::PATIENCE, team::Team};
+use super::team::Team;
 
 /// One throttled worker needs several minutes for these.
 const MESSAGES: usize = 20_000;
 const TARGET_AGE_SECONDS: u64 = 30;
 /// The operator asks for more workers within this time after the outage.
 const REACTION_MAX: Duration = Duration::from_secs(120);
+/// Longest time without an arrival. How long the whole backlog takes depends on the machine.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn the_backlog_after_an_outage_gets_workers_until_it_is_gone() {
@@ -46,12 +48,16 @@ async fn the_backlog_after_an_outage_gets_workers_until_it_is_gone() {
     testkit::eventually("the operator asks for more workers", REACTION_MAX, has_more).await;
     eprintln!("more workers after {:.0?} and {} messages", returned.elapsed(), team.receiver.count());
     let mut most = 2;
-    while team.receiver.count() < MESSAGES {
+    let (mut arrived, mut last_arrival) = (team.receiver.count(), Instant::now());
+    while arrived < MESSAGES {
         let wanted = team.wanted_workers().await;
-        assert!(wanted >= most, "{most} workers became {wanted} after {} messages", team.receiver.count());
-        assert!(returned.elapsed() < 2 * PATIENCE, "only {} messages have arrived", team.receiver.count());
+        assert!(wanted >= most, "{most} workers became {wanted} after {arrived} messages");
+        assert!(last_arrival.elapsed() < PAUSE_MAX, "the delivery has stopped after {arrived} messages");
         most = wanted;
         tokio::time::sleep(Duration::from_secs(1)).await;
+        if team.receiver.count() > arrived {
+            (arrived, last_arrival) = (team.receiver.count(), Instant::now());
+        }
     }
     eprintln!("{most} workers have cleared the backlog after {:.0?}", returned.elapsed());
 

@@ -82,18 +82,29 @@ async fn start_gives_up_with_the_field(kind: Kind) {
 
 async fn a_login_may_take_as_long_as_connect_timeout(kind: Kind) {
     let (world, proxy) = behind_a_proxy(kind).await;
-    // Longer than a health check waits.
-    proxy.set(ProxyMode::SlowStart(Duration::from_secs(4)));
+    // Longer than a health check waits, and than `doctor` waits for other servers.
+    proxy.set(ProxyMode::SlowStart(Duration::from_secs(11)));
     let world = world.relay(json!({ "database": { "connectTimeout": "1s", "startupTimeout": "1s" } }));
     let said = refused(&world).await;
     assert!(said.contains("no response") && said.contains("1s"), "{said}");
 
     let world = world.lease("30s").relay(json!({ "database": { "connectTimeout": null, "startupTimeout": null } }));
     let worker = world.start().await;
-    let id = world.db.insert(OutboxRow::new("order", 1)).await;
-    world.db.wait_outbox(&id, "sent").await;
+    let before = proxy.connections();
+    for number in 0..10 {
+        let id = world.db.insert(OutboxRow::new("order", number)).await;
+        world.db.wait_outbox(&id, "sent").await;
+    }
+    let opened = proxy.connections() - before;
+    assert!(opened <= 10, "it has begun {opened} logins, so it abandons them");
+
+    if kind == Kind::Postgres {
+        worker.process.wait_output("listening for inserted outbox rows", PATIENCE).await;
+    }
     let is_healthy = async || (worker.get("/health/ready").await.status == 200).then_some(());
     testkit::eventually("the worker is healthy", PATIENCE, is_healthy).await;
+    let (is_ok, doctor, _) = world.command(&["doctor"]).await;
+    assert!(is_ok, "{doctor}");
     world.finish().await;
 }
 

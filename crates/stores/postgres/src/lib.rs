@@ -65,7 +65,7 @@ impl PostgresStore {
             tables: CurrentTables::new(names.clone(), Layout::default()),
             names,
             db: Db::new(config.clone()),
-            wake: Wake::new(),
+            wake: Wake::new(config.connect_timeout),
             config,
         })
     }

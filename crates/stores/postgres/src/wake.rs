@@ -105,13 +105,20 @@ pub struct Wake {
     task: Mutex<Option<tokio::task::JoinHandle<()>>>,
     /// The schema to listen for, and where.
     options: Mutex<Option<(String, NextTarget)>>,
+    connect_timeout: Duration,
 }
 
 impl Wake {
     /// Not listening yet.
-    pub fn new() -> Self {
+    pub fn new(connect_timeout: Duration) -> Self {
         let (state, _) = watch::channel(WakeState::Polling("not started".to_owned()));
-        Self { notify: Arc::new(Notify::new()), state, task: Mutex::new(None), options: Mutex::new(None) }
+        Self {
+            notify: Arc::new(Notify::new()),
+            state,
+            task: Mutex::new(None),
+            options: Mutex::new(None),
+            connect_timeout,
+        }
     }
 
     /// State now.
@@ -155,7 +162,7 @@ impl Wake {
             *task = Some(queuebox_supervisor::spawn(
                 "notifications",
                 || true,
-                listen(schema, target, self.notify.clone(), self.state.clone()),
+                listen(schema, target, self.connect_timeout, self.notify.clone(), self.state.clone()),
             ));
         }
     }
@@ -174,11 +181,17 @@ impl Drop for Wake {
     }
 }
 
-async fn listen(schema: String, next_target: NextTarget, notify: Arc<Notify>, state: watch::Sender<WakeState>) {
+async fn listen(
+    schema: String,
+    next_target: NextTarget,
+    connect_timeout: Duration,
+    notify: Arc<Notify>,
+    state: watch::Sender<WakeState>,
+) {
     let mut pause = BACKOFF_FIRST;
     loop {
         let target = next_target();
-        let error = match target.connect(Protocol::Postgres, |_| connect(&target)).await {
+        let error = match target.connect(Protocol::Postgres, |_| connect(&target, connect_timeout)).await {
             Ok(mut listener) => {
                 if state.send_replace(WakeState::Listening) != WakeState::Listening {
                     tracing::info!(channel = CHANNEL, "listening for inserted outbox rows");
@@ -219,10 +232,10 @@ fn is_for(schema: &str, payload: &str) -> bool {
 }
 
 /// A listener needs a pool; this one has the one connection.
-async fn connect(target: &Target) -> Result<PgListener, Error> {
+async fn connect(target: &Target, connect_timeout: Duration) -> Result<PgListener, Error> {
     let pool = PgPoolOptions::new()
         .max_connections(1)
-        .acquire_timeout(Duration::from_secs(10))
+        .acquire_timeout(connect_timeout)
         .max_lifetime(None)
         .idle_timeout(None)
         // A listener needs none of the settings of the hot path.
