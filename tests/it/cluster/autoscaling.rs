@@ -8,22 +8,21 @@ use std::{
 use queuebox_testkit as testkit;
 use serde_json::{Value, json};
 
-use super::team::Team;
+use super::{node::PATIENCE, team::Team};
 
 /// One throttled worker needs several minutes for these.
 const MESSAGES: usize = 20_000;
 const TARGET_AGE_SECONDS: u64 = 30;
 /// The operator asks for more workers within this time after the outage.
 const REACTION_MAX: Duration = Duration::from_secs(120);
-/// Longest time without an arrival. How long the whole backlog takes depends on the machine.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn the_backlog_after_an_outage_gets_workers_until_it_is_gone() {
     let team = Team::new("the backlog after an outage").await;
     team.start(json!({
         "autoscaling": {"maxReplicas": 3, "targetOldestAge": format!("{TARGET_AGE_SECONDS}s")},
-        "pod": {"resources": {"limits": {"cpu": "50m"}}},
+        // With less, an unoptimised worker on a slow machine cannot even renew its lease.
+        "pod": {"resources": {"limits": {"cpu": "100m"}}},
     }))
     .await;
     let insert = async |first: usize, last: usize| {
@@ -48,16 +47,12 @@ async fn the_backlog_after_an_outage_gets_workers_until_it_is_gone() {
     testkit::eventually("the operator asks for more workers", REACTION_MAX, has_more).await;
     eprintln!("more workers after {:.0?} and {} messages", returned.elapsed(), team.receiver.count());
     let mut most = 2;
-    let (mut arrived, mut last_arrival) = (team.receiver.count(), Instant::now());
-    while arrived < MESSAGES {
+    while team.receiver.count() < MESSAGES {
         let wanted = team.wanted_workers().await;
-        assert!(wanted >= most, "{most} workers became {wanted} after {arrived} messages");
-        assert!(last_arrival.elapsed() < PAUSE_MAX, "the delivery has stopped after {arrived} messages");
+        assert!(wanted >= most, "{most} workers became {wanted} after {} messages", team.receiver.count());
+        assert!(returned.elapsed() < 2 * PATIENCE, "only {} messages have arrived", team.receiver.count());
         most = wanted;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        if team.receiver.count() > arrived {
-            (arrived, last_arrival) = (team.receiver.count(), Instant::now());
-        }
     }
     eprintln!("{most} workers have cleared the backlog after {:.0?}", returned.elapsed());
 
