@@ -86,7 +86,8 @@ async fn a_login_may_take_as_long_as_connect_timeout(kind: Kind) {
     proxy.set(ProxyMode::SlowStart(Duration::from_secs(11)));
     let world = world.relay(json!({ "database": { "connectTimeout": "1s", "startupTimeout": "1s" } }));
     let said = refused(&world).await;
-    assert!(said.contains("no response") && said.contains("1s"), "{said}");
+    let limits = ["no response from PostgreSQL within 1s", "no response within database.connectTimeout (1s)"];
+    assert!(limits.iter().any(|limit| said.contains(limit)), "{said}");
 
     let world = world.lease("30s").relay(json!({ "database": { "connectTimeout": null, "startupTimeout": null } }));
     let worker = world.start().await;
