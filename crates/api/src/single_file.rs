@@ -86,6 +86,18 @@ pub fn find_file(given: Option<&Path>, variable: Option<&str>) -> Result<PathBuf
 /// Reads a single-file configuration. `file` is its name in problems. `variables` are those of the process; the ones
 /// outside of `QUEUEBOX_*` replace `${NAME}`.
 pub fn read(file: &str, text: &str, variables: &Variables) -> Conversion {
+    let mut conversion = convert(file, text, variables);
+    // YAML takes it for a letter, so it joins a key to its value or its indentation.
+    if let Some(line) = text.lines().position(|line| line.contains('\u{a0}'))
+        && let Some(first) = conversion.manifests.problems.iter_mut().find(|it| it.reason == Reason::InvalidSpec)
+    {
+        let hint = format!("line {} contains a no-break space, U+00A0; replace it with a space", line + 1);
+        first.hint = Some(first.hint.take().map_or(hint.clone(), |other| format!("{other}; {hint}")));
+    }
+    conversion
+}
+
+fn convert(file: &str, text: &str, variables: &Variables) -> Conversion {
     let mut reading = Reading::new(file);
     let Some(mut root) = reading.parse(text) else { return reading.out };
     for (name, path, value) in variables.own() {

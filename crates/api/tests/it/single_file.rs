@@ -43,6 +43,14 @@ fn the_published_fragment_starts_unchanged() {
     assert_eq!(source.idempotency_key.paths, ["$.id"]);
 }
 
+#[test]
+fn a_no_break_space_is_named_with_its_line() {
+    for text in ["server:\n  httpPort:\u{a0}8088\n", "server:\n\u{a0}\u{a0}httpPort: 8088\n", "\nserver:\u{a0}{}\n"] {
+        let problems = problems(&read(text, &[])).join("\n");
+        assert!(problems.contains("line 2 contains a no-break space"), "{problems}");
+    }
+}
+
 const FULL: &str = r#"
 server: {http_port: 8088, management-port: 9099, shutdownTimeoutMs: 20000}
 database:
