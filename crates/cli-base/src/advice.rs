@@ -3,9 +3,10 @@
 //! Workers, stores and commands all write advice alike: a command in backticks, without what selects the Relay. This
 //! module adds that to texts, errors, JSON and the log. Payloads and other stored content never pass through it.
 
-use std::{borrow::Cow, path::Path, sync::OnceLock};
+use std::{borrow::Cow, ops::Range, path::Path, sync::OnceLock};
 
 use queuebox_api::{Target, checked::Relay};
+use queuebox_core::terminal::shell_word;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -59,7 +60,8 @@ impl<'a> Command<'a> {
         // A bare -f only says that the command needs the manifests.
         let rest = text.strip_prefix("queuebox ")?.trim_end_matches(" -f");
         let (name, arguments) = rest.split_once(' ').unwrap_or((rest, ""));
-        let is_complete = arguments.split(' ').any(|word| ["-f", "--config"].contains(&word));
+        let bare = String::from_iter(unquoted(arguments).map(|(_, character)| character));
+        let is_complete = bare.split(' ').any(|word| ["-f", "--config"].contains(&word));
         (COMMANDS.contains(&name) && !is_complete).then_some(Self { name, arguments })
     }
 
@@ -70,7 +72,7 @@ impl<'a> Command<'a> {
             Reader::Plugin { .. } if name == "run" => return None,
             Reader::Plugin { relay, options } => (format!("kubectl queuebox {name} {relay} {arguments}"), options),
         };
-        Some(options.iter().fold(start.trim_end().to_owned(), |line, word| line + " " + &for_shell(word)))
+        Some(options.iter().fold(start.trim_end().to_owned(), |line, word| line + " " + &shell_word(word)))
     }
 }
 
@@ -96,7 +98,7 @@ pub fn in_text(text: &str) -> Cow<'_, str> {
 
 /// Completes the commands in lines of output. Without manifests, a last line asks for them.
 pub fn in_lines(text: &str) -> String {
-    let lacks_manifests = READER.get().is_none() && text.split('`').any(|part| Command::parse(part).is_some());
+    let lacks_manifests = READER.get().is_none() && commands(text).any(|at| Command::parse(&text[at]).is_some());
     let request = if lacks_manifests { "To run these commands, add -f with your manifests.\n" } else { "" };
     format!("{}{request}", in_text(text))
 }
@@ -133,14 +135,38 @@ pub fn in_json(result: &impl Serialize) -> anyhow::Result<Value> {
 
 fn complete<'a>(text: &'a str, reader: Option<&Reader>, encode: impl Fn(String) -> String) -> Cow<'a, str> {
     let Some(reader) = reader.filter(|_| text.contains("`queuebox ")) else { return text.into() };
-    let mut parts = Vec::from_iter(text.split('`').map(Cow::from));
-    let last = parts.len() - 1;
-    for part in &mut parts[1..last] {
-        if let Some(command) = Command::parse(part).and_then(|command| command.for_reader(reader)) {
-            *part = encode(command).into();
+    let mut completed = String::new();
+    let mut copied = 0;
+    for at in commands(text) {
+        if let Some(command) = Command::parse(&text[at.clone()]).and_then(|command| command.for_reader(reader)) {
+            completed += &text[copied..at.start];
+            completed += &encode(command);
+            copied = at.end;
         }
     }
-    parts.join("`").into()
+    (completed + &text[copied..]).into()
+}
+
+/// Where the commands are, without their backticks. A quoted name in a command may have a backtick too.
+fn commands(text: &str) -> impl Iterator<Item = Range<usize>> {
+    let mut searched = 0;
+    std::iter::from_fn(move || {
+        let start = searched + text[searched..].find("`queuebox ")? + 1;
+        let (length, _) = unquoted(&text[start..]).find(|(_, character)| *character == '`')?;
+        searched = start + length + 1;
+        Some(start..start + length)
+    })
+}
+
+/// The characters of a command that are outside of the quotes of [`shell_word`], with their places.
+fn unquoted(command: &str) -> impl Iterator<Item = (usize, char)> {
+    let mut is_quoted = false;
+    command.char_indices().filter(move |(at, character)| {
+        if *character == '\'' {
+            is_quoted = !is_quoted && !command[..*at].ends_with('\\');
+        }
+        !is_quoted
+    })
 }
 
 fn options(given: &Given) -> Vec<String> {
@@ -154,13 +180,6 @@ fn options(given: &Given) -> Vec<String> {
         None => {}
     }
     options
-}
-
-fn for_shell(word: &str) -> String {
-    if word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-=".contains(it)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]
@@ -185,6 +204,15 @@ mod tests {
             with_files("`queuebox resume mail` ends it, unlike `replay`", &["shop.yaml", "ada's $files"]),
             r"`queuebox resume mail -f shop.yaml -f 'ada'\''s $files'` ends it, unlike `replay`"
         );
+    }
+
+    #[test]
+    fn a_quoted_name_stays_as_it_is() {
+        for name in ["tick`s", "it's `a` b", "a -f b"] {
+            let command = format!("queuebox trigger {} --remove", shell_word(name));
+            let completed = with_files(&format!("table {name}: run `{command}`, or `queuebox doctor`"), &["a.yaml"]);
+            assert_eq!(completed, format!("table {name}: run `{command} -f a.yaml`, or `queuebox doctor -f a.yaml`"));
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::{
 
 use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
+use queuebox_core::terminal::json_line;
 pub use queuebox_core::terminal::{printable, visible};
 use serde::Serialize;
 
@@ -34,14 +35,15 @@ macro_rules! outln {
     ($($text:tt)*) => { $crate::output::write(format_args!($($text)*), "\n") };
 }
 
-/// Implements [`out!`] and [`outln!`]. If the reader has gone, there is nothing left to do.
+/// Implements [`out!`] and [`outln!`], whose text is for users to read.
 pub fn write(text: fmt::Arguments<'_>, end: &str) {
+    print_exact(&format!("{}{end}", printable(&text.to_string())));
+}
+
+/// Prints what another program reads, such as SQL, without any change. If the reader has gone, there is nothing left to do.
+pub fn print_exact(text: &str) {
     let mut stdout = io::stdout().lock();
-    let text = text.to_string();
-    let written = stdout
-        .write_all(printable(&text).as_bytes())
-        .and_then(|()| stdout.write_all(end.as_bytes()))
-        .and_then(|()| stdout.flush());
+    let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
     match written {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => std::process::exit(0),
         Err(error) => {
@@ -56,7 +58,15 @@ pub fn write(text: fmt::Arguments<'_>, end: &str) {
 ///
 /// # Errors Never, because results are plain data.
 pub fn print_json(result: &impl Serialize) -> anyhow::Result<()> {
-    outln!("{}", serde_json::to_string(result)?);
+    print_exact(&json_line(&serde_json::to_string(result)?));
+    Ok(())
+}
+
+/// Prints a result as JSON with a line for each value.
+///
+/// # Errors Never, because results are plain data.
+pub fn print_pretty_json(result: &impl Serialize) -> anyhow::Result<()> {
+    print_exact(&String::from_iter(serde_json::to_string_pretty(result)?.lines().map(json_line)));
     Ok(())
 }
 
@@ -112,8 +122,8 @@ mod tests {
 
     #[test]
     fn invisible_characters_are_shown_and_json_keeps_its_meaning() {
-        assert_eq!(printable("a\u{202e}b\u{200b}\r"), "a\\u202eb\\u200b\u{fffd}");
-        let key = "ü\\\u{202e}";
+        assert_eq!(printable("a\u{202e}b\u{200b}\r"), r"a\u202eb\u200b\u000d");
+        let key = "ü\\\u{202e}\u{7f}\u{92}";
         let json = serde_json::to_string(key).unwrap();
         assert_eq!(serde_json::from_str::<String>(&printable(&json)).unwrap(), key);
     }
@@ -121,6 +131,6 @@ mod tests {
     #[test]
     fn control_characters_do_not_reach_the_terminal() {
         assert_eq!(printable("a\tb\r\nc\n"), "a\tb\nc\n");
-        assert_eq!(printable("ok\rdead \u{1b}[2J"), "ok\u{fffd}dead \u{fffd}[2J");
+        assert_eq!(printable("ok\rdead \u{1b}[2J"), r"ok\u000ddead \u001b[2J");
     }
 }

@@ -26,7 +26,7 @@ use self::confirmation::{Confirmation, print_dry_run};
 use crate::{
     caller::caller,
     manifests::{self, Given, Loaded},
-    output::{Output, Progress, print_json},
+    output::{Output, Progress, print_json, print_pretty_json},
     store::checked_store,
 };
 
@@ -388,8 +388,7 @@ async fn print_row(one: &Show) -> anyhow::Result<()> {
     if one.output == Output::Json {
         return print_json(&entry);
     }
-    outln!("{}", serde_json::to_string_pretty(&entry)?);
-    Ok(())
+    print_pretty_json(&entry)
 }
 
 async fn apply(change: &Change, verb: Verb, options: &impl Serialize) -> anyhow::Result<()> {

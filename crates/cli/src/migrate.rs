@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::{
     manifests::{self, Given},
-    output::{Output, Progress, print_json},
+    output::{Output, Progress, print_exact, print_json},
 };
 
 const OWN_TABLES_EXIST: &str = "The tables queuebox_* are up to date. Migrations don't change tables with names of their \
@@ -113,7 +113,7 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
             Output::Text if statements.is_empty() => {
                 eprintln!("Nothing to grant: this database has no roles.")
             }
-            Output::Text => outln!("{}", statements.join("\n")),
+            Output::Text => print_exact(&(statements.join("\n") + "\n")),
         }
         store.close().await;
         return Ok(());
@@ -173,7 +173,7 @@ fn print_statements(relay: &Relay, statements: Vec<String>, output: Output) -> a
         Output::Text if statements.is_empty() => {
             eprintln!("Nothing to run: the tables have the newest version. --offline prints all statements.")
         }
-        Output::Text => outln!("{}", script(relay, statements)),
+        Output::Text => print_exact(&(script(relay, statements) + "\n")),
     }
     Ok(())
 }

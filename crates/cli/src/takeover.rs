@@ -9,6 +9,7 @@ use queuebox_core::{
 
 use crate::{
     manifests::{self, Given},
+    output::{print_exact, printable},
     serve::own_inserts,
 };
 
@@ -87,15 +88,15 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let script = script?;
     for line in script.lines() {
         if let Some(note) = line.strip_prefix(SCRIPT_NOTE) {
-            eprintln!("note: {note}");
+            eprintln!("note: {}", printable(note));
         } else if let Some(warning) = line.strip_prefix(SCRIPT_WARNING) {
-            eprintln!("warning: {warning}");
+            eprintln!("warning: {}", printable(warning));
         }
     }
     if script.lines().all(|line| line.is_empty() || line.starts_with("--")) {
         eprintln!("Nothing to run: the tables are complete.");
     } else {
-        outln!("{script}");
+        print_exact(&(script + "\n"));
     }
     Ok(())
 }

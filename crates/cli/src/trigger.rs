@@ -12,7 +12,7 @@ use queuebox_core::ports::{
 use crate::{
     advice,
     manifests::{self, Given},
-    output::{Output, print_json},
+    output::{Output, print_exact, print_json, printable},
 };
 
 /// `queuebox trigger`.
@@ -20,7 +20,7 @@ use crate::{
 pub struct Options {
     /// Your table, as NAME or SCHEMA.NAME without quotes. The topics are TABLE.created, TABLE.updated and
     /// TABLE.deleted.
-    #[arg(required_unless_present = "list")]
+    #[arg(required_unless_present = "list", allow_hyphen_values = true)]
     table: Option<String>,
 
     #[command(flatten)]
@@ -123,9 +123,9 @@ pub async fn run(options: &Options) -> anyhow::Result<()> {
     let script = store.trigger(&trigger).await;
     store.close().await;
     let script = script?;
-    outln!("{script}");
+    print_exact(&format!("{script}\n"));
     for warning in script.lines().filter_map(|line| line.strip_prefix(SCRIPT_WARNING)) {
-        eprintln!("warning: {warning}");
+        eprintln!("warning: {}", printable(warning));
     }
     if options.remove || options.events {
         return Ok(());

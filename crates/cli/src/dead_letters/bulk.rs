@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::{Filters, REASON_MAX, States, TableName, count, open, short};
 use crate::{
     caller::caller,
-    output::{Output, Progress, print_json},
+    output::{Output, Progress, print_exact, print_json},
 };
 
 /// `queuebox dead-letters groups`.
@@ -90,7 +90,7 @@ pub(super) async fn export(options: &Export) -> anyhow::Result<()> {
     let progress = (!std::io::stdout().is_terminal()).then(|| Progress::of_rows("Exporting", Output::Text));
     let (mut incomplete, mut exported) = (0, Summary::default());
     while let Some(line) = lines.try_next().await? {
-        out!("{}", line.text);
+        print_exact(&line.text);
         if let Some(lack) = line.lack {
             eprintln!("The export lacks the content of message {}, because {}", line.id, lack.explanation());
             incomplete += 1;

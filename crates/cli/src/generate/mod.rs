@@ -49,7 +49,11 @@ pub fn run(what: Generate, command: &mut Command) -> anyhow::Result<()> {
     match what {
         Generate::Endpoints { given, role } => {
             let loaded = load(&given)?;
-            out!("{}", queuebox_catalog::endpoints_script(&loaded.relay, &loaded.secrets, role.as_deref())?);
+            crate::output::print_exact(&queuebox_catalog::endpoints_script(
+                &loaded.relay,
+                &loaded.secrets,
+                role.as_deref(),
+            )?);
         }
         Generate::Crds => {
             let documents: Vec<String> = queuebox_api::crds().into_iter().map(|(_, yaml)| yaml).collect();

@@ -74,6 +74,11 @@ pub fn clocks(server_s: f64) -> Finding {
     warning("clocks", &detail, "synchronize both with NTP")
 }
 
+/// The command that prints the grants of a role, as advice.
+pub fn print_grants(role: &str) -> String {
+    format!("`queuebox migrate {}`", queuebox_core::terminal::shell_option("--print-grants", role))
+}
+
 /// For a server whose times have no zone. `offset_min` is how far its own is from UTC. `local` and `utc` are its functions for
 /// the present time.
 pub fn time_zone(offset_min: i64, local: &str, utc: &str) -> Finding {

@@ -258,7 +258,8 @@ pub fn refuse_renamed(names: &Names) -> Result<(), Misconfigured> {
 pub fn unreadable_history(who: &str, role: &str) -> Misconfigured {
     let detail = format!(
         "{who} may not read queuebox_schema_history, so nobody knows what to migrate; as the owner of the tables run \
-         what \"queuebox migrate --print-grants {role}\" prints, or set database.migrate: Manual for this worker"
+         what {} prints, or set database.migrate: Manual for this worker",
+        crate::findings::print_grants(role)
     );
     Misconfigured { code: FaultCode::Permission, detail }
 }

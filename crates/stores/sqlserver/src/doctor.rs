@@ -104,7 +104,7 @@ impl SqlServerStore {
             return Ok(ok("rights", "SELECT, INSERT, UPDATE and DELETE on all tables"));
         }
         let grants = self.grants(user, Purpose::Worker).join("; ");
-        let fix = format!("what \"queuebox migrate --print-grants {user}\" prints: {grants};");
+        let fix = format!("what {} prints: {grants};", findings::print_grants(user));
         Ok(failure("rights", format!("this user lacks {}", lacking.join(", ")), &fix))
     }
 

@@ -1,6 +1,9 @@
 //! The text that `queuebox takeover` prints.
 
-use queuebox_core::ports::schema::{Hazard, SCRIPT_NOTE, SCRIPT_WARNING, Takeover};
+use queuebox_core::{
+    ports::schema::{Hazard, SCRIPT_NOTE, SCRIPT_WARNING, Takeover},
+    terminal::shell_option,
+};
 
 use super::{OwnColumns, census, record_scope};
 use crate::{
@@ -73,7 +76,8 @@ impl Script {
         let similar: Vec<String> =
             objects.flatten().map(|(name, _)| name).filter(|name| name.eq_ignore_ascii_case(header)).collect();
         if !rows.is_empty() && !similar.contains(header) {
-            let hint = similar.first().map(|name| format!("; use --key-header {name}")).unwrap_or_default();
+            let hint =
+                similar.first().map(|name| format!("; use {}", shell_option("--key-header", name))).unwrap_or_default();
             self.warn(&format!("none of {} old rows has the header {header:?}, so they get no key{hint}", rows.len()));
         }
     }
