@@ -1,5 +1,5 @@
 //! End-to-end tests on a real Kubernetes node, under the load of a prober that counts: every accepted message arrives, in order per
-//! key, and repeats are counted. `./dev test cluster` starts the node and stops it.
+//! key, and repeats are counted. `./dev test gate-node node` starts the node and stops it.
 
 mod autoscaling;
 mod init;

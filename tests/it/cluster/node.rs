@@ -44,7 +44,7 @@ impl Node {
         let config = folder.join("admin.kubeconfig");
         assert!(
             config.exists(),
-            "no node runs: `./dev test cluster`, or `tests/cluster/cluster up` as root and then the test"
+            "no node runs: `./dev test gate-node node`, or `tests/cluster/cluster up` as root and then the test"
         );
         let binary = testkit::queuebox_binary();
         let built = std::fs::metadata(&binary).unwrap();

@@ -1,5 +1,7 @@
 //! The databases of earlier releases (`tests/releases`) open, and deliver what their README says.
 
+mod own_manifests;
+
 use std::{cell::Cell, collections::BTreeSet, path::PathBuf, time::Duration};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -8,11 +10,14 @@ use queuebox_testkit::{self as testkit, Answer, Process};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{causes::said, pull::claim};
+use super::{
+    causes::said,
+    pull::{claim, settle},
+};
 use crate::support::{Db, Kind, OutboxRow, PATIENCE, Worker, World, number, text};
 
-/// Every dump, with the messages of its README that it lacks.
-const DUMPS: [(&str, &[&str]); 35] = [
+/// Every dump of `manifests.yaml`, with the messages of its README that it lacks.
+const DUMPS: [(&str, &[&str]); 39] = [
     ("a2c93e5/postgres.sql", &["paused"]),
     ("a2c93e5/postgres-from-11.sql", &["paused"]),
     ("a2c93e5/sqlite.sql", &["paused"]),
@@ -51,6 +56,10 @@ const DUMPS: [(&str, &[&str]); 35] = [
     ("5472154/sqlite.sql", &[]),
     ("5472154/mariadb.sql", &[]),
     ("5472154/mysql.sql", &[]),
+    ("3f908950/postgres.sql", &[]),
+    ("3f908950/sqlite.sql", &[]),
+    ("3f908950/mariadb.sql", &[]),
+    ("3f908950/mysql.sql", &[]),
 ];
 
 /// The messages that only dumps of schema 16 and later have.
@@ -102,6 +111,21 @@ fn releases() -> PathBuf {
     testkit::workspace_root().join("tests/releases")
 }
 
+/// Loads a dump into a database of its own. It is one of PostgreSQL, unless its name says otherwise.
+async fn load(dump: &str) -> World {
+    let folder = tempfile::Builder::new().prefix("queuebox-world-").tempdir().unwrap();
+    let loader = match dump.split(['/', '.']).nth(1).unwrap() {
+        "sqlite" => Db::fresh(Kind::Sqlite, folder.path()).await,
+        "mysql" => Db::fresh(Kind::Mysql, folder.path()).await,
+        "mariadb" => Db::mysql(testkit::mariadb().await.fresh_database().await).await,
+        _ => Db::fresh(Kind::Postgres, folder.path()).await,
+    };
+    loader.execute(&std::fs::read_to_string(releases().join(dump)).unwrap()).await;
+    // A dump changes the settings of its connection.
+    loader.close().await;
+    World::with(loader.again().await, folder).await
+}
+
 /// A dump in a database of its own, with the manifests that served it.
 struct Release {
     dump: &'static str,
@@ -114,17 +138,7 @@ struct Release {
 
 impl Release {
     async fn load(dump: &'static str) -> Release {
-        let folder = tempfile::Builder::new().prefix("queuebox-world-").tempdir().unwrap();
-        let loader = match dump.split(['/', '-', '.']).nth(1).unwrap() {
-            "postgres" => Db::fresh(Kind::Postgres, folder.path()).await,
-            "sqlite" => Db::fresh(Kind::Sqlite, folder.path()).await,
-            "mysql" => Db::fresh(Kind::Mysql, folder.path()).await,
-            _ => Db::mysql(testkit::mariadb().await.fresh_database().await).await,
-        };
-        loader.execute(&std::fs::read_to_string(releases().join(dump)).unwrap()).await;
-        // A dump changes the settings of its connection.
-        loader.close().await;
-        let world = World::with(loader.again().await, folder).await;
+        let world = load(dump).await;
         let release = Release { dump, address: world.db.address.clone(), world, settings: "" };
         if !release.having(&SINCE_18).is_empty() {
             let url = release.world.receiver.url_for("/north");
@@ -152,6 +166,10 @@ impl Release {
             _ => Vec::new(),
         };
         names.iter().copied().filter(|name| !lacking.contains(name) && !later.contains(name)).collect()
+    }
+
+    fn is_since_3f908950(&self) -> bool {
+        self.dump.starts_with("3f908950")
     }
 
     fn write_manifests(&self, http: u16, management: u16) -> String {
@@ -341,7 +359,8 @@ impl Release {
         assert_eq!(requests_to("/office").len(), 1);
 
         if db.kind != Kind::Mysql {
-            let state = if db.kind == Kind::Postgres { "parcels: Outdated" } else { "parcels: Publishing" };
+            let is_outdated = db.kind == Kind::Postgres && !self.is_since_3f908950();
+            let state = if is_outdated { "parcels: Outdated" } else { "parcels: Publishing" };
             assert!(self.run(&["trigger", "--list"]).await.contains(state));
             db.execute("INSERT INTO parcels (id, status) VALUES (1, 'packed')").await;
             let change =
@@ -433,6 +452,16 @@ impl Release {
         assert_eq!(self.world.db.rows(CLEANUPS).await, records);
     }
 
+    /// What the README of 3f908950 says about pull messages that wait for their next attempt.
+    async fn keeps_held_aggregates(&self) {
+        let db = &self.world.db;
+        let held = claim(db, "complaints", 10).await;
+        assert_eq!(names(&held), ["pull-held"]);
+        assert_eq!((number(&held[0], "attempt"), number(&held[0], "crashes")), (1, 0));
+        assert_eq!(settle(db, "complete", &held[0]).await, 1);
+        assert_eq!(names(&claim(db, "complaints", 10).await), ["behind-pull-held"]);
+    }
+
     /// Moves the period of refusals in the README of 5472154 to the last minute. Workers forget it after a day, and report
     /// none that is only a moment long.
     async fn renew_refusals(&self) {
@@ -497,7 +526,7 @@ async fn is_served_again(dump: &'static str) {
     let history = db.rows(&format!("{HISTORY} ORDER BY version")).await;
     let is_since_e4ba603 = !release.having(&SINCE_E4BA603).is_empty();
     let cleanups = if is_since_e4ba603 { db.rows(CLEANUPS).await } else { Vec::new() };
-    let has_refusals = dump.starts_with("5472154");
+    let has_refusals = dump.starts_with("5472154") || release.is_since_3f908950();
     if has_refusals {
         release.renew_refusals().await;
     }
@@ -532,6 +561,9 @@ async fn is_served_again(dump: &'static str) {
     }
     assert_eq!(worker.post("payments", r#"{"name": "push-processed"}"#).await.status, 200, "a duplicate");
     assert_eq!(names(&claim(db, "tickets", 10).await), ["pull-pending", "pull-processing", "pull-retrying"]);
+    if release.is_since_3f908950() {
+        release.keeps_held_aggregates().await;
+    }
     if !release.having(&["paused"]).is_empty() {
         release.run(&["resume", "archive"]).await;
         testkit::eventually("the paused messages arrive", PATIENCE, || async {
@@ -581,7 +613,8 @@ macro_rules! served_again {
             let directories = std::fs::read_dir(releases()).unwrap().map(|entry| entry.unwrap().path());
             let files = directories.filter(|path| path.is_dir()).flat_map(|path| std::fs::read_dir(path).unwrap());
             let dumps = files.map(|entry| entry.unwrap().path()).filter(|path| path.extension().is_some_and(|it| it == "sql"));
-            assert_eq!(dumps.collect::<BTreeSet<_>>(), BTreeSet::from([$(releases().join($dump)),+]));
+            let tested = [$($dump),+].into_iter().chain(own_manifests::DUMPS).map(|dump| releases().join(dump));
+            assert_eq!(dumps.collect::<BTreeSet<_>>(), tested.collect());
         }
     };
 }
@@ -622,6 +655,10 @@ served_again! {
     of_5472154_on_sqlite = "5472154/sqlite.sql",
     of_5472154_on_mariadb = "5472154/mariadb.sql",
     of_5472154_on_mysql = "5472154/mysql.sql",
+    of_3f908950_on_postgres = "3f908950/postgres.sql",
+    of_3f908950_on_sqlite = "3f908950/sqlite.sql",
+    of_3f908950_on_mariadb = "3f908950/mariadb.sql",
+    of_3f908950_on_mysql = "3f908950/mysql.sql",
 }
 
 /// Each database that ran a migration has recorded its checksum, and would be refused after a change to the file.
@@ -758,7 +795,7 @@ async fn renamed_tables_get_the_current_shared_tables() {
 /// The workers in the dumps were killed. Here their leases go on, as if they still ran.
 #[tokio::test]
 async fn a_worker_waits_for_the_end_of_workers_that_are_too_old() {
-    for dump in ["a2c93e5/postgres.sql", "e4ba603/postgres.sql"] {
+    for dump in ["a2c93e5/postgres.sql", "e4ba603/postgres.sql", "5472154/postgres.sql"] {
         let release = Release::load(dump).await;
         let db = &release.world.db;
         db.execute("UPDATE queuebox_worker SET lease_expires_at = now() + interval '1 hour'").await;

@@ -53,9 +53,6 @@ pub struct WorkerRecord {
     pub figures: Figures,
     #[serde(flatten)]
     pub delays: Delays,
-    /// Workers of 0.3 rest only next to workers that set this, and their records are known by it. Release 0.5 deletes it.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub wakes_others: bool,
 }
 
 /// What works for a worker. The rollout check and the choice of the serving workers both compare it.
@@ -271,7 +268,7 @@ mod tests {
 
     #[test]
     fn records_of_the_last_release_keep_all_their_fields() {
-        let dump = include_str!("../../../../../tests/releases/5472154/sqlite.sql");
+        let dump = include_str!("../../../../../tests/releases/3f908950/sqlite.sql");
         let rows = Vec::from_iter(dump.lines().filter(|line| line.starts_with("INSERT INTO queuebox_worker ")));
         assert_eq!(rows.len(), 2);
         for row in rows {
@@ -279,7 +276,8 @@ mod tests {
             let written = serde_json::from_str::<WorkerRecord>(&text).unwrap().to_text();
             let written: Value = serde_json::from_str(&written).unwrap();
             let stored: Value = serde_json::from_str(&text).unwrap();
-            for name in stored.as_object().unwrap().keys() {
+            // That release wrote `wakesOthers` only for the one before it.
+            for name in stored.as_object().unwrap().keys().filter(|name| *name != "wakesOthers") {
                 assert!(written.get(name).is_some(), "{name}");
             }
         }

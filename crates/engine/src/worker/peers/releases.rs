@@ -14,7 +14,7 @@ pub fn too_old_worker<'a>(ownership: &'a LaneOwnership, relay_uid: &str) -> Opti
 
 fn is_too_old(record: Option<&str>, own_release: &str) -> bool {
     let Some(record) = record.and_then(|text| serde_json::from_str::<WorkerRecord>(text).ok()) else { return true };
-    let release = record.release.as_deref().or(record.wakes_others.then_some("0.3.0"));
+    let release = record.release.as_deref();
     let Some(((major, minor), own)) = release.and_then(numbers).zip(numbers(own_release)) else { return true };
     major == own.0 && minor + 1 < own.1
 }
@@ -31,13 +31,9 @@ mod tests {
 
     #[test]
     fn only_the_release_before_may_run_next_to_this_one() {
-        let of_0_2 = r#"{"isAside": false}"#;
-        let of_0_3 = r#"{"isAside": false, "wakesOthers": true}"#;
         for (record, own, expected) in [
             (None, "0.4.0", true),
-            (Some(of_0_2), "0.4.0", true),
-            (Some(of_0_3), "0.4.0", false),
-            (Some(of_0_3), "0.5.0", true),
+            (Some(r#"{"isAside": false}"#), "0.5.0", true),
             (Some(r#"{"release": "0.9.2"}"#), "0.10.0", false),
             (Some(r#"{"release": "0.8.0"}"#), "0.10.1", true),
             (Some(r#"{"release": "0.5.0"}"#), "0.4.0", false),

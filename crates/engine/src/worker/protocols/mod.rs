@@ -135,7 +135,6 @@ impl Protocols {
             rollout: RolloutSection { template, is_candidate, ..RolloutSection::default() },
             standing: Standing { is_aside: is_candidate, ..Standing::default() },
             release: Some(RELEASE.to_owned()),
-            wakes_others: true,
             ..WorkerRecord::default()
         };
         let destinations = vec![DestinationAttempts::default(); config.destinations.len()];
