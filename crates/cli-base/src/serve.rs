@@ -34,7 +34,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use self::database::{check_access, check_endpoints, lacking_column, own_inserts, token_login_fix};
+pub use self::database::{check_access, check_endpoints, lacking_column, local_times, own_inserts, token_login_fix};
 use self::{
     address::{AddressChanged, AddressWatch},
     kept_secrets::KeptSecrets,

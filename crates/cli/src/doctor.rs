@@ -32,7 +32,7 @@ use crate::{
     advice,
     manifests::{self, Given, Loaded},
     output::{Output, Progress, print_json},
-    serve::{lacking_column, own_inserts, token_login_fix},
+    serve::{lacking_column, local_times, own_inserts, token_login_fix},
 };
 
 /// Time limit for checking one server.
@@ -109,6 +109,9 @@ async fn database(loaded: &Loaded) -> Vec<Finding> {
             findings
                 .extend(lacking_column(&loaded.relay, store.as_ref()).map(|it| finding("columns", level, &it, None)));
             findings.extend(endpoints::examine(&loaded.relay, store.as_ref()).await);
+            for hazard in local_times(&loaded.relay, store.as_ref()).await? {
+                findings.push(finding("local times", Level::Error, &hazard.detail, Some(&hazard.fix)));
+            }
             findings.extend(short_lived_owner(loaded, store.as_ref()).await);
             findings.extend(vanishing_rows(store.as_ref()).await);
             let inserts = own_inserts(&loaded.relay);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use anyhow::Context;
 use queuebox::memory_limit;
 use queuebox_catalog::open_store;
-use queuebox_core::ports::Store;
-use queuebox_engine::{follow_triggers, memory::MemoryLimit};
+use queuebox_core::{message::State, ports::Store};
+use queuebox_engine::{find_changes, memory::MemoryLimit};
 
 use crate::manifests::Loaded;
 
@@ -18,6 +18,6 @@ pub async fn checked_store(loaded: &Loaded) -> anyhow::Result<Arc<dyn Store>> {
     }
     let store = open_store(&loaded.relay, &loaded.secrets).await?.store;
     store.check().await.context("cannot use the database")?;
-    follow_triggers(store.as_ref(), loaded.relay.holdings()).await;
+    find_changes(store.as_ref(), loaded.relay.holdings(), &[State::Dead]).await;
     Ok(store)
 }

@@ -32,4 +32,4 @@ pub mod transform;
 pub mod trouble;
 pub mod worker;
 
-pub use outbox::holds::follow_triggers;
+pub use outbox::changes::find_changes;

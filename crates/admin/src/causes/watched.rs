@@ -40,6 +40,8 @@ pub(super) fn hazard(hazard: &Hazard) -> Cause {
         HazardKind::TriggerBroken => (CauseKind::TriggerBroken, "Trigger broken"),
         HazardKind::DatabaseFull => (CauseKind::DatabaseFull, "Database refusing new connections"),
         HazardKind::TriggerUnchecked => (CauseKind::TriggerUnchecked, "Trigger not checked"),
+        HazardKind::TriggerOutdated => (CauseKind::TriggerOutdated, "Trigger outdated"),
+        HazardKind::NumbersRounded => (CauseKind::NumbersRounded, "Long numbers are rounded"),
     };
     let cause = Cause::new(kind, what, format!("{}; {}", hazard.detail, hazard.fix));
     if hazard.is_blocking { cause.down(&["outbox-poller"]) } else { cause.counted() }

@@ -95,6 +95,10 @@ pub enum CauseKind {
     TriggerBroken,
     /// The worker cannot check the triggers of an application's table.
     TriggerUnchecked,
+    /// The triggers of an application's table publish, but their script should be printed again.
+    TriggerOutdated,
+    /// The outbox rounds long numbers when an application inserts them.
+    NumbersRounded,
     /// A reference has no value.
     SecretMissing,
     /// A reference has lost its value, and the worker goes on with the last one.

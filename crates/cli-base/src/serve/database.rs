@@ -12,9 +12,9 @@ use queuebox_api::{
 use queuebox_catalog::{Opened, database_address, open_store};
 use queuebox_core::{
     Class, Fault, FaultCode,
-    message::Consumption,
+    message::{Consumption, State},
     ports::{
-        Store,
+        Scope, Store,
         endpoints::By,
         schema::{Hazard, OwnInserts, SchemaReport},
     },
@@ -22,7 +22,7 @@ use queuebox_core::{
     settings::BodyMode,
     tables::ENDPOINT,
 };
-use queuebox_engine::follow_triggers;
+use queuebox_engine::find_changes;
 use tokio::time::Instant;
 
 use super::{
@@ -195,6 +195,9 @@ pub(super) async fn try_open(
             return Err(Fault::misconfigured(FaultCode::Schema, lack));
         }
         check_access(relay, store.as_ref()).await?;
+        if let Some(hazard) = local_times(relay, store.as_ref()).await?.first() {
+            return Err(hazard.refusal("local_times"));
+        }
         for problem in check_endpoints(relay, store.as_ref()).await? {
             tracing::warn!("{problem}");
         }
@@ -208,7 +211,7 @@ pub(super) async fn try_open(
         }
         // A worker without its rights starts, and names them.
         last_relay::record(store.as_ref(), relay).await.ok();
-        follow_triggers(store.as_ref(), relay.holdings()).await;
+        find_changes(store.as_ref(), relay.holdings(), &[State::Pending, State::Processing, State::Dead]).await;
         // A counter that is behind is raised before the worker is ready. The worker asks again, and reports the rest.
         store.hazards().await.ok();
         Ok((report, shared_inbox, migration))
@@ -250,6 +253,18 @@ pub fn lacking_column(relay: &Relay, store: &dyn Store) -> Option<String> {
 pub async fn check_access(relay: &Relay, store: &dyn Store) -> Result<(), Fault> {
     let tables = relay.destinations.iter().filter_map(|it| Some(it.endpoints()?.table.as_str()));
     store.check_access(&Vec::from_iter(tables)).await
+}
+
+/// The time columns that would make messages leave early or late. Those of the inbox matter only to pull clients.
+///
+/// # Errors
+/// The database failed.
+pub async fn local_times(relay: &Relay, store: &dyn Store) -> Result<Vec<Hazard>, Fault> {
+    let mut hazards = Vec::from_iter(store.local_times(Scope::Outbox).await?);
+    if relay.sources.iter().any(|source| source.settings.consumption == Consumption::Pull) {
+        hazards.extend(store.local_times(Scope::Inbox).await?);
+    }
+    Ok(hazards)
 }
 
 /// Reads the tables that `endpointsFrom` needs. Returns the problems for which only the messages of one Destination wait.

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 
 use super::{
+    Scope,
     blocker::{Blocker, Waiter},
     triggers::{PublishedTable, Search, Trigger},
     vanishing::UnseenInserts,
 };
-use crate::Fault;
+use crate::{Fault, message::State};
 
 /// What `migrate` should do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -93,6 +94,13 @@ pub struct Hazard {
     pub is_blocking: bool,
 }
 
+impl Hazard {
+    /// The error of a worker or a command that doesn't go on because of it.
+    pub fn refusal(&self, code: &'static str) -> Fault {
+        Fault::misconfigured(code, format!("{}; {}", self.detail, self.fix))
+    }
+}
+
 /// Kinds of [`Hazard`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HazardKind {
@@ -114,6 +122,10 @@ pub enum HazardKind {
     TriggerBroken,
     /// The worker cannot tell whether they do.
     TriggerUnchecked,
+    /// They publish, but their script should be printed again.
+    TriggerOutdated,
+    /// The type of the column `payload` rounds long numbers.
+    NumbersRounded,
     /// The server has no free connection.
     DatabaseFull,
 }
@@ -237,6 +249,11 @@ pub trait Schema: Send + Sync + 'static {
         Ok(BTreeSet::new())
     }
 
+    /// The topics of the changes in the outbox that have this state. It reads up to 100,000 rows, but few payloads.
+    async fn stored_change_topics(&self, _state: State) -> Result<BTreeSet<String>, Fault> {
+        Ok(BTreeSet::new())
+    }
+
     /// A warning if the server is another product that speaks this protocol. It works where other statements fail.
     async fn unsupported_server(&self) -> Option<Finding> {
         None
@@ -252,6 +269,11 @@ pub trait Schema: Send + Sync + 'static {
     /// A counter that is behind is raised instead, if the login may. So commands that only read must not call this.
     async fn hazards(&self) -> Result<Vec<Hazard>, Fault> {
         Ok(Vec::new())
+    }
+
+    /// Names the time columns of a table that the application's sessions and QueueBox would read in different zones.
+    async fn local_times(&self, _table: Scope) -> Result<Option<Hazard>, Fault> {
+        Ok(None)
     }
 
     /// The counters of an application's own outbox, if its newest rows are gone although workers keep delivered ones.

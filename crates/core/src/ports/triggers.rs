@@ -29,9 +29,27 @@ pub struct Trigger {
     pub remove: bool,
 }
 
+/// How the topics of a table's changes end.
+pub const CHANGE_SUFFIXES: [&str; 3] = [".created", ".updated", ".deleted"];
+
+/// [`is_change`] needs no more bytes of a payload than these.
+pub const CHANGE_START_BYTES: usize = 16;
+
 /// The topics under which the changes of a table are published.
 pub fn topics_of_changes(table: &str) -> [String; 3] {
-    ["created", "updated", "deleted"].map(|event| format!("{table}.{event}"))
+    CHANGE_SUFFIXES.map(|suffix| format!("{table}{suffix}"))
+}
+
+/// Whether a message has the form in which the triggers of all releases publish a change. Some databases sort the members
+/// of its payload, and add spaces.
+pub fn is_change(topic: &str, key: &str, payload: &[u8]) -> bool {
+    let first_value = || {
+        let rest = payload.strip_prefix(br#"{"old""#).or_else(|| payload.strip_prefix(br#"{"new""#))?;
+        Some(rest.trim_ascii_start().strip_prefix(b":")?.trim_ascii_start())
+    };
+    CHANGE_SUFFIXES.iter().any(|suffix| topic.ends_with(suffix))
+        && key.contains(':')
+        && first_value().is_some_and(|row| row.starts_with(b"{") || row.starts_with(b"null"))
 }
 
 /// Where the rows of an application's outbox have the parts of a message. An empty name stands for no column.
@@ -97,9 +115,27 @@ impl PublishedTable {
         let kind = match self.state {
             TriggerState::Broken => HazardKind::TriggerBroken,
             TriggerState::Unchecked => HazardKind::TriggerUnchecked,
-            TriggerState::Publishing | TriggerState::Outdated => return None,
+            TriggerState::Outdated => HazardKind::TriggerOutdated,
+            TriggerState::Publishing => return None,
         };
         let detail = format!("table {}: {}", self.table, self.problem?);
         Some(Hazard { kind, detail, fix: self.fix?, is_blocking: false })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_is_known_by_its_topic_its_key_and_the_start_of_its_payload() {
+        let is = |topic, key, payload: &str| is_change(topic, key, payload.as_bytes());
+        for payload in [r#"{"old":null,"new":{"id":7}}"#, r#"{"new": {"id": 7}, "old": null}"#] {
+            assert!(is("orders.created", "orders:7", &payload[..CHANGE_START_BYTES]), "{payload}");
+            assert!(!is("orders.paid", "orders:7", payload) && !is("orders.created", "7", payload), "{payload}");
+        }
+        for payload in [r#"{"id": 7, "new": {}}"#, r#"{"new": true}"#, r#"{"newest": {}}"#, "null", ""] {
+            assert!(!is("orders.created", "orders:7", payload), "{payload}");
+        }
     }
 }

@@ -48,7 +48,8 @@ impl Holding {
     }
 }
 
-/// The topics that triggers publish. Only the database knows them, so all clones share what was last read there.
+/// The topics of tables' changes. Only the database knows them, so all clones share what was found there. None is ever
+/// removed, because changes outlive their triggers.
 #[derive(Clone, Default)]
 pub struct ChangeTopics(Arc<RwLock<BTreeSet<String>>>);
 
@@ -57,9 +58,11 @@ impl ChangeTopics {
         test(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Takes what was read.
-    pub fn replace(&self, topics: BTreeSet<String>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = topics;
+    /// Adds a topic that was found.
+    pub fn add(&self, topic: &str) {
+        if !self.test(|all| all.contains(topic)) {
+            self.0.write().unwrap_or_else(PoisonError::into_inner).insert(topic.to_owned());
+        }
     }
 }
 

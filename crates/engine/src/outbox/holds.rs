@@ -1,4 +1,4 @@
-//! Dead letters that [hold their keys](Holding).
+//! Dead letters that [hold their keys](queuebox_core::settings::Holding).
 //!
 //! > A dead letter whose route leads to such a destination stays in the queue of its key, and the queue ends there.
 //!
@@ -21,27 +21,9 @@ use queuebox_core::{
         outbox::{DeadOfKey, FoundRow, KeyQueue, Outcome, Polled, Read, Settle},
     },
     routing::Router,
-    settings::Holding,
 };
 
 use super::{divided_read, expiry::PAGE, routing::Routes};
-
-/// Reads which topics are changes of a table, for the destinations that hold only those. If that fails, they keep what they knew.
-pub async fn follow_triggers(store: &dyn Store, holdings: impl Iterator<Item = &Holding>) {
-    let followers: Vec<_> = holdings
-        .filter_map(|holding| match holding {
-            Holding::Changes(topics) => Some(topics),
-            Holding::Nothing | Holding::Everything => None,
-        })
-        .collect();
-    if followers.is_empty() {
-        return;
-    }
-    match store.change_topics().await {
-        Ok(topics) => followers.into_iter().for_each(|follower| follower.replace(topics.clone())),
-        Err(fault) => tracing::debug!("cannot read the records of triggers: {fault}"),
-    }
-}
 
 /// Whether some of these outcomes are dead letters.
 pub fn has_dead_letter(settles: &[Settle]) -> bool {

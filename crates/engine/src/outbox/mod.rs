@@ -3,6 +3,7 @@
 //! The [`scheduler`] decides what to read, publish and write. The [`dispatcher`] runs its statements on the
 //! database, and hands its messages to [`publish`].
 
+pub(crate) mod changes;
 pub mod copies;
 pub mod dispatcher;
 mod divided_read;

@@ -10,7 +10,7 @@ use queuebox_core::ports::{
 };
 use tokio::{sync::watch, time::sleep};
 
-use crate::{config::RelayConfig, outbox::holds::follow_triggers};
+use crate::{config::RelayConfig, outbox::changes::follow_triggers};
 
 const ASK_EVERY: Duration = Duration::from_secs(10);
 /// Triggers are checked in every third round.
@@ -31,7 +31,7 @@ pub(super) async fn watch_hazards(relay: Arc<RelayConfig>, store: Arc<dyn Store>
         }
         report(&known, &of_tables, &of_triggers);
         if round == 0 {
-            follow_triggers(&*store, relay.holdings()).await;
+            follow_triggers(&*store, &relay).await;
             match store.published_tables(Search::Recorded).await {
                 Ok(tables) => of_triggers = tables.into_iter().filter_map(PublishedTable::hazard).collect(),
                 Err(fault) => tracing::debug!("cannot check the triggers: {fault}"),

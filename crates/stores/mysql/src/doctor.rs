@@ -82,8 +82,7 @@ impl MysqlStore {
         };
         findings.extend(findings::tables(self.notes(&actual, version).await));
         findings
-            .extend(self.local_times(&self.local_columns(&actual)).await?.as_ref().map(queuebox_sql::hazards::finding));
-        findings.extend(self.examine_payload_type(&actual));
+            .extend(self.has_json_payload(&actual).then(|| queuebox_sql::hazards::finding(&self.rounded_numbers())));
         let partitions = self.db.rows_once(PARTITIONS, Args::new().bind(self.names.outbox())).await?;
         findings.extend(findings::partitions(partitions.len()));
         // It would refuse the statements that show the rights.
@@ -165,7 +164,7 @@ impl MysqlStore {
         let rows = self.db.rows_once("SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', 1)", Args::new()).await?;
         let user: String = rows.first().map_or(Ok(String::new()), |row| RowReader::of(row).next())?;
         let grants = self.grants(&user, Purpose::Worker).join("; ");
-        let fix = format!("what \"queuebox migrate --print-grants {user}\" prints: {grants};");
+        let fix = format!("what {} prints: {grants};", findings::print_grants(&user));
         Ok(failure("rights", format!("this user lacks {}", lacking.join(", ")), &fix))
     }
 

@@ -31,8 +31,10 @@ pub struct Layout {
     pub key_collation: Option<String>,
     /// The columns that are sent as headers.
     pub header_columns: Vec<HeaderColumn>,
-    /// The time columns whose default is the time of the session.
+    /// The time columns that may hold the time of the session.
     pub local_columns: Vec<String>,
+    /// The column `payload` of QueueBox's own outbox [rounds numbers](crate::numbers).
+    pub has_json_payload: bool,
     /// `onSent: Delete`.
     pub deletes_sent: bool,
     /// MariaDB, not MySQL.

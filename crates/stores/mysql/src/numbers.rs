@@ -3,14 +3,18 @@
 //! - In a new outbox, `payload` is a text too, because only that helps every application that inserts.
 //! - A received payload whose numbers might change is also stored in `payload_bytes`, from where it is read and forwarded.
 
-use queuebox_core::ports::schema::Finding;
-use queuebox_sql::findings;
+use queuebox_core::ports::schema::{Hazard, HazardKind};
+use queuebox_sql::hazards::hazard;
 
-use crate::{MysqlStore, schema::ActualSchema};
+use crate::{MysqlStore, db::Args, error::Error, schema::ActualSchema};
 
 /// It copies the table, so no migration runs it on one that has rows.
 pub const PAYLOAD_AS_TEXT: &str =
     "ALTER TABLE {outbox} MODIFY {o.payload} LONGTEXT NOT NULL, ADD CHECK (JSON_VALID({o.payload}))";
+
+const IS_STILL_JSON: &str = "
+SELECT 1 FROM information_schema.columns
+ WHERE table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND table_name = ? AND column_name = ? AND data_type = 'json'";
 
 /// Whether MySQL may change a number of this JSON. Its parser can even miss the last digit of one that a double holds.
 pub(crate) fn may_change(json: &str) -> bool {
@@ -22,16 +26,29 @@ pub(crate) fn may_change(json: &str) -> bool {
 }
 
 impl MysqlStore {
-    /// Warns of an outbox that an earlier release has created.
-    pub(crate) fn examine_payload_type(&self, actual: &ActualSchema) -> Option<Finding> {
-        let is_json = actual.column(&self.names, "outbox", "payload")?.type_name == "json";
-        (is_json && actual.has("history")).then(|| {
-            let detail = "outbox.payload has the type JSON, so MySQL rounds decimals of more than 15 digits when your \
-                          application inserts them";
-            let statement = self.names.render(PAYLOAD_AS_TEXT, &[]);
-            let fix = format!("run this, which blocks inserts until it has copied the table: {};", statement.trim());
-            findings::warning("numbers", detail, &fix)
-        })
+    /// Whether an earlier release has created the outbox, with a column `payload` of the type `JSON`.
+    pub(crate) fn has_json_payload(&self, actual: &ActualSchema) -> bool {
+        actual.has("history")
+            && actual.column(&self.names, "outbox", "payload").is_some_and(|it| it.type_name == "json")
+    }
+
+    pub(crate) fn rounded_numbers(&self) -> Hazard {
+        let detail = "outbox.payload has the type JSON, so MySQL rounds decimals of more than 15 digits when your \
+                      application inserts them";
+        let statement = self.names.render(PAYLOAD_AS_TEXT, &[]);
+        let fix = format!("run this, which blocks inserts until it has copied the table: {};", statement.trim());
+        hazard(HazardKind::NumbersRounded, false, detail, &fix)
+    }
+
+    /// The hazard for a worker, which lasts until the column has another type.
+    pub(crate) async fn find_rounded_numbers(&self) -> Result<Option<Hazard>, Error> {
+        if !self.tables.get().layout.has_json_payload {
+            return Ok(None);
+        }
+        let names = &self.names;
+        let column = Args::new().bind(names.schema().unwrap_or_default()).bind(names.outbox());
+        let rows = self.db.rows_once(IS_STILL_JSON, column.bind(names.outbox_column("payload"))).await?;
+        Ok((!rows.is_empty()).then(|| self.rounded_numbers()))
     }
 }
 

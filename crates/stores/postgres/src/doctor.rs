@@ -94,7 +94,6 @@ impl PostgresStore {
             findings.extend(self.examine_hazards().await?);
         }
         findings.push(rights);
-        findings.extend(self.local_times().await?.as_ref().map(queuebox_sql::hazards::finding));
         findings.extend(self.partitions(&self.names).await?.and_then(|all| findings::partitions(all.len())));
         findings.extend(self.examine_applications().await?);
         findings.push(self.examine_indexes(&actual, version).await?);
@@ -138,7 +137,8 @@ impl PostgresStore {
             self.check().await.ok();
             let grants = self.grants(&role, Purpose::Worker);
             let fix = format!(
-                "run as the owner of the tables (\"queuebox migrate --print-grants {role}\" prints them): {};",
+                "run as the owner of the tables ({} prints them): {};",
+                findings::print_grants(&role),
                 grants.join("; ")
             );
             failure("rights", detail, &fix)

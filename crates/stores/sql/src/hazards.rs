@@ -1,6 +1,9 @@
 //! The words for [`Hazard`]s that several databases have, and their findings for `queuebox doctor`.
 
-use queuebox_core::ports::schema::{Finding, Hazard, HazardKind};
+use queuebox_core::{
+    Fault,
+    ports::schema::{Finding, Hazard, HazardKind},
+};
 
 use crate::findings::{failure, warning};
 
@@ -38,15 +41,31 @@ pub fn unserved_outbox(other: &str, own: &str, field: &str, is_blocking: bool) -
 /// The columns of the outbox that decide when a message is due.
 pub const TIMES: [&str; 2] = ["scheduled_at", "created_at"];
 
-/// It does not block, because the application may write UTC all the same. `statements` convert the columns.
-pub fn local_times(columns: &[String], statements: &str) -> Hazard {
+/// Only the application knows the zone of its values, so there are statements for both cases. `convert` changes local
+/// times, and `declare` gives the columns a default in UTC, which shows that they have such times.
+pub fn local_times(columns: &[String], convert: &str, declare: &str) -> Hazard {
     let found = format!(
-        "the database is not on UTC, and the outbox has no time zone in {}: local times are read as UTC, so messages leave \
-         hours early or late",
+        "the database is not on UTC, and the outbox has no time zone in {}: local times would be read as UTC, so messages \
+         would leave hours early or late",
         columns.join(" and ")
     );
-    let fix = format!("if they are local times, stop workers and writers, and run once: {statements}");
-    hazard(HazardKind::LocalTimes, false, &found, &fix)
+    let fix = format!(
+        "if they are local times, stop workers and writers, and run this once:\n{convert};\n\
+         If your application writes them in UTC, run this instead:\n{declare};"
+    );
+    hazard(HazardKind::LocalTimes, true, &found, &fix)
+}
+
+/// The same for a database whose columns cannot get a zone.
+pub fn local_times_without_zones(columns: &[String], update: &str, declare: &str) -> Hazard {
+    let mut hazard = local_times(columns, &format!("{update}; {declare}"), declare);
+    hazard.fix += "\nFrom then on, your application must write these columns in UTC.";
+    hazard
+}
+
+/// Fails if a table has local times. A takeover would give a column without a default one that hides this.
+pub fn refuse_takeover(local_times: Option<Hazard>) -> Result<(), Fault> {
+    local_times.map_or(Ok(()), |hazard| Err(hazard.refusal("takeover")))
 }
 
 /// A hazard as `queuebox doctor` prints it.
@@ -59,7 +78,8 @@ pub fn finding(hazard: &Hazard) -> Finding {
         HazardKind::DatabaseFull => "connections",
         HazardKind::OtherTables => "other tables",
         HazardKind::SequenceBehind | HazardKind::SequenceUnordered => "sequence",
-        HazardKind::TriggerBroken | HazardKind::TriggerUnchecked => "triggers",
+        HazardKind::TriggerBroken | HazardKind::TriggerUnchecked | HazardKind::TriggerOutdated => "triggers",
+        HazardKind::NumbersRounded => "numbers",
     };
     let (found, fix) = (&hazard.detail, &hazard.fix);
     if hazard.is_blocking { failure(check, found.to_owned(), fix) } else { warning(check, found, fix) }

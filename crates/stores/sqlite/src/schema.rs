@@ -286,6 +286,13 @@ impl Schema for SqliteStore {
             .await
     }
 
+    async fn stored_change_topics(
+        &self,
+        state: queuebox_core::message::State,
+    ) -> Result<std::collections::BTreeSet<String>, Fault> {
+        queuebox_sql::trigger::stored_change_topics(self, state).await
+    }
+
     async fn change_topics(&self) -> Result<std::collections::BTreeSet<String>, Fault> {
         queuebox_sql::trigger::change_topics(self, &queuebox_sql::trigger::sqlite::DIALECT, self.names()).await
     }

@@ -51,7 +51,7 @@ impl SqlServerStore {
     pub(crate) async fn current_hazards(&self) -> Result<Vec<Hazard>, Error> {
         let mut found = self.hidden_rows().await?;
         found.extend(self.unserved_outboxes().await?);
-        found.extend(self.local_times().await?);
+        found.extend(self.local_times_of_outbox().await?);
         if let Some((highest, current)) = self.counter_behind().await? {
             let size = highest.saturating_sub(current).saturating_add(SEQUENCE_MARGIN);
             match self.db.rows(&self.sql(RAISE), Args::new().number(size)).await {
@@ -67,7 +67,6 @@ impl SqlServerStore {
     pub(crate) async fn examine_hazards(&self) -> Result<Vec<Finding>, Error> {
         let mut found = self.hidden_rows().await?;
         found.extend(self.unserved_outboxes().await?);
-        found.extend(self.local_times().await?);
         found.extend(self.counter_behind().await?.map(|(highest, _)| self.sequence_hazard(highest)));
         Ok(found.iter().map(hazards::finding).collect())
     }

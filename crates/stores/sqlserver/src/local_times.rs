@@ -14,18 +14,22 @@ SELECT QUOTENAME(COL_NAME(d.parent_object_id, d.parent_column_id)), QUOTENAME(d.
  ORDER BY d.parent_column_id";
 
 impl SqlServerStore {
-    pub(crate) async fn local_times(&self) -> Result<Option<Hazard>, Error> {
+    pub(crate) async fn local_times_of_outbox(&self) -> Result<Option<Hazard>, Error> {
         let args = hazards::TIMES.into_iter().fold(Args::new(), |args, name| args.text(self.names.outbox_column(name)));
-        let (table, mut columns, mut statements) = (self.templates.render("{outbox}"), Vec::new(), Vec::new());
+        let table = self.templates.render("{outbox}");
+        let mut columns = Vec::new();
+        let mut updates = Vec::new();
+        let mut defaults = Vec::new();
         for mut cells in self.rows_if_allowed(&self.sql(LOCAL_DEFAULTS), args).await? {
             let (column, default, minutes): (String, String, i64) = (cells.next()?, cells.next()?, cells.next()?);
-            statements.extend([
-                format!("UPDATE {table} SET {column} = DATEADD(MINUTE, {}, {column})", -minutes),
+            updates.push(format!("UPDATE {table} SET {column} = DATEADD(MINUTE, {}, {column})", -minutes));
+            defaults.extend([
                 format!("ALTER TABLE {table} DROP CONSTRAINT {default}"),
                 format!("ALTER TABLE {table} ADD CONSTRAINT {default} DEFAULT SYSUTCDATETIME() FOR {column}"),
             ]);
             columns.push(column);
         }
-        Ok((!columns.is_empty()).then(|| hazards::local_times(&columns, &statements.join("; "))))
+        Ok((!columns.is_empty())
+            .then(|| hazards::local_times_without_zones(&columns, &updates.join("; "), &defaults.join("; "))))
     }
 }

@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Dispatcher, Report};
 use crate::outbox::{
-    divided_read, expiry, holds,
+    changes, divided_read, expiry, holds,
     scheduler::{PollScope, Request, Statement},
 };
 
@@ -141,9 +141,9 @@ impl Dispatcher {
                 Request::Route(rows) => store.route(&fence, rows).await.map(lost),
                 Request::Poll(settles, read) => {
                     let _timer = poll_time.start_timer();
-                    // The trigger that has published this message may be seconds old.
+                    // The payload of this message may be unread, and its trigger seconds old.
                     if holds::has_dead_letter(settles) {
-                        holds::follow_triggers(&*store, config.holdings()).await;
+                        changes::follow_triggers(&*store, &config).await;
                     }
                     let polled = match read {
                         Some(read) if config.holds_keys() => holds::poll(&*store, &fence, settles, read).await,
@@ -158,6 +158,7 @@ impl Dispatcher {
                 (other, _) => other,
             };
             if let Ok(polled) = &result {
+                changes::notice(&config, polled);
                 statement.questions.answer_after(&*store, polled).await;
             }
             Response::Statement(Box::new(statement), result)

@@ -13,6 +13,7 @@ use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
 use queuebox_core::{
     Fault,
     ports::{
+        Scope,
         blocker::{Blocker, Waiter},
         schema::{Finding, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
     },
@@ -199,6 +200,13 @@ impl Schema for MysqlStore {
         queuebox_sql::trigger::published_tables(self, &queuebox_sql::trigger::mysql::DIALECT, &self.names, search).await
     }
 
+    async fn stored_change_topics(
+        &self,
+        state: queuebox_core::message::State,
+    ) -> Result<std::collections::BTreeSet<String>, Fault> {
+        queuebox_sql::trigger::stored_change_topics(self, state).await
+    }
+
     async fn change_topics(&self) -> Result<std::collections::BTreeSet<String>, Fault> {
         queuebox_sql::trigger::change_topics(self, &queuebox_sql::trigger::mysql::DIALECT, &self.names).await
     }
@@ -225,12 +233,21 @@ impl Schema for MysqlStore {
     async fn hazards(&self) -> Result<Vec<queuebox_core::ports::schema::Hazard>, Fault> {
         queuebox_sql::refresh::follow_migrations(self).await;
         let mut hazards = self.current_hazards().await?;
-        if self.local_times(&self.tables.get().layout.local_columns).await?.is_some() {
+        if self.local_times_in(&self.tables.get().layout.local_columns).await?.is_some() {
             // The defaults may have been changed since the check.
-            hazards.extend(self.local_times(&self.local_columns(&self.read_schema().await?)).await?);
+            hazards.extend(self.local_times(Scope::Outbox).await?);
         }
+        hazards.extend(self.find_rounded_numbers().await?);
         hazards.extend(queuebox_sql::ownership::find_sharer(self, &self.names).await);
         Ok(hazards)
+    }
+
+    /// Pull clients name UTC in each of their statements, so the inbox has no such problem.
+    async fn local_times(&self, table: Scope) -> Result<Option<queuebox_core::ports::schema::Hazard>, Fault> {
+        Ok(match table {
+            Scope::Outbox => self.local_times_in(&self.local_columns(&self.read_schema().await?)).await?,
+            Scope::Inbox => None,
+        })
     }
 
     async fn connections(&self) -> Result<Option<queuebox_core::ports::schema::Connections>, Fault> {

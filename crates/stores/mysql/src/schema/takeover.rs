@@ -116,11 +116,11 @@ impl MysqlStore {
         }
 
         let created_at = own.creation_time(&self.names);
+        queuebox_sql::hazards::refuse_takeover(self.local_times_in(&self.local_columns(&actual)).await?)?;
         let mut script = census::begin(self, &self.names, takeover, has("state"), created_at).await?;
         script.note("the script rewrites the table; inserts wait until it unlocks the table");
         census::explain_order(self, &mut script, &self.names, takeover, &own, &order).await?;
         script.check_order(&self.names, takeover, has);
-        script.hazard(self.local_times(&self.local_columns(&actual)).await?);
         script.check_key_header(self, takeover).await;
         script.section(
             "Run this in one session, as a user who may change the table. If it fails, print it again.\n\

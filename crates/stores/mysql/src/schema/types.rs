@@ -89,6 +89,7 @@ impl MysqlStore {
         let attempts = actual.column(&self.names, "outbox", "max_attempts");
         Layout {
             local_columns: self.local_columns(actual),
+            has_json_payload: self.has_json_payload(actual),
             deletes_sent: self.config.on_sent_delete,
             is_mariadb: server.is_mariadb,
             has_indexes: self.missing_index_names(actual).is_empty(),

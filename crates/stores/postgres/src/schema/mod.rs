@@ -19,6 +19,7 @@ use queuebox_core::ports::triggers::{PublishedTable, Search, Trigger};
 use queuebox_core::{
     Fault, FaultCode,
     ports::{
+        Scope,
         blocker::{Blocker, Waiter},
         schema::{Finding, Hazard, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
     },
@@ -216,6 +217,13 @@ impl Schema for PostgresStore {
             .await
     }
 
+    async fn stored_change_topics(
+        &self,
+        state: queuebox_core::message::State,
+    ) -> Result<std::collections::BTreeSet<String>, Fault> {
+        queuebox_sql::trigger::stored_change_topics(self, state).await
+    }
+
     async fn change_topics(&self) -> Result<std::collections::BTreeSet<String>, Fault> {
         queuebox_sql::trigger::change_topics(self, &queuebox_sql::trigger::postgres::DIALECT, &self.names).await
     }
@@ -249,10 +257,17 @@ impl Schema for PostgresStore {
         queuebox_sql::refresh::follow_migrations(self).await;
         let mut hazards = self.current_hazards().await?;
         if self.tables.get().layout.has_times_without_zone {
-            hazards.extend(self.local_times().await?);
+            hazards.extend(self.local_times_of_outbox().await?);
         }
         hazards.extend(queuebox_sql::ownership::find_sharer(self, &self.names).await);
         Ok(hazards)
+    }
+
+    async fn local_times(&self, table: Scope) -> Result<Option<Hazard>, Fault> {
+        Ok(match table {
+            Scope::Outbox => self.local_times_of_outbox().await?,
+            Scope::Inbox => self.local_times_of_inbox().await?,
+        })
     }
 
     async fn connections(&self) -> Result<Option<queuebox_core::ports::schema::Connections>, Fault> {

@@ -149,6 +149,7 @@ impl PostgresStore {
             columns.iter().flat_map(|change| self.addition(&actual, takeover, *change)).collect();
         let others: Vec<String> = others.iter().flat_map(statements).chain(completion).collect();
 
+        queuebox_sql::hazards::refuse_takeover(self.local_times_of_outbox().await?)?;
         let mut script = census::begin(self, &names, takeover, has("state"), own.creation_time(&names)).await?;
         script.note(match (has("id"), has("state")) {
             (false, _) => "the script rewrites the table, because each row gets an id; inserts wait until it has ended",
@@ -159,7 +160,6 @@ impl PostgresStore {
         });
         census::explain_order(self, &mut script, &names, takeover, &own, &order).await?;
         script.check_order(&names, takeover, has);
-        script.hazard(self.local_times().await?);
         script.check_key_header(self, takeover).await;
         let begin = [
             // A row that the update does not see would count as published.

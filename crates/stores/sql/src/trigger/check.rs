@@ -6,6 +6,7 @@ use queuebox_core::{
         EventColumns, PublishedTable, Search,
         TriggerState::{self, Broken, Outdated, Publishing, Unchecked},
     },
+    terminal::{shell_option, shell_word},
 };
 
 use super::{
@@ -209,7 +210,7 @@ fn trigger_problems(
         problems
             .push((Outdated, format!("its record is gone, so no worker checks its triggers (repeat any {options})")));
     } else if record.revision < dialect.revision {
-        problems.push((Outdated, "its triggers are from an earlier release, and can miss changes".into()));
+        problems.push((Outdated, format!("its triggers are from an earlier release, and {}", dialect.earlier_flaw)));
     }
     problems
 }
@@ -292,7 +293,7 @@ fn options_of_events(dialect: &Dialect, table: &Table, events: &EventColumns) ->
             format!("{name}={}", if is_gone { "NEW_NAME" } else { column })
         });
         if !pairs.is_empty() {
-            options += &format!(" {option} {}", shell_word(&pairs));
+            options += &format!(" {}", shell_option(option, &pairs));
         }
     }
     options
@@ -305,20 +306,15 @@ fn options_of_changes(dialect: &Dialect, argument: &str, table: &Table, record: 
     if columns.is_empty() {
         columns = list(table.primary_key(), ",", |column| column.name);
     }
-    let mut options = format!("--columns {}", shell_word(&columns));
+    let mut options = shell_option("--columns", &columns);
     if !record.key_from.is_empty() {
         let present = |name: &String| table.column(dialect, name).map_or("NEW_NAME", |it| it.name.as_str()).to_owned();
-        options += &format!(" --key-from {}", shell_word(&list(&record.key_from, ",", present)));
+        options += &format!(" {}", shell_option("--key-from", &list(&record.key_from, ",", present)));
     }
     // Keys stay the same after a rename, because other tables may share them.
     let former_prefix = (argument != record.topic_prefix).then_some(&record.topic_prefix);
     if let Some(prefix) = record.key_prefix.as_ref().or(former_prefix) {
-        options += &format!(" --key-prefix {}", shell_word(prefix));
+        options += &format!(" {}", shell_option("--key-prefix", prefix));
     }
     options
-}
-
-fn shell_word(text: &str) -> String {
-    let is_plain = !text.is_empty() && text.chars().all(|it| it.is_alphanumeric() || "_.,-=".contains(it));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

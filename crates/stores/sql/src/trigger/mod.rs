@@ -24,10 +24,12 @@ mod plan;
 pub mod postgres;
 mod record;
 pub mod sqlite;
+mod stored_changes;
 
 pub use check::published_tables;
 use queuebox_core::{Fault, ports::schema::SCRIPT_WARNING};
 pub use record::change_topics;
+pub use stored_changes::stored_change_topics;
 
 /// The first load commits after this many rows.
 const BATCH: usize = 200;
@@ -59,8 +61,10 @@ pub struct Dialect {
     gaps: &'static str,
     /// How the names of a table's triggers end. Events need only the first.
     purposes: &'static [&'static str],
-    /// Rises when the triggers of earlier scripts can miss changes, so that the check asks for a new script.
+    /// Rises when the triggers of earlier scripts have a flaw, so that the check asks for a new script.
     revision: u32,
+    /// What the triggers of earlier revisions do.
+    earlier_flaw: &'static str,
     is_same_name: fn(&str, &str) -> bool,
     /// What to do about a table that is not found.
     hint: &'static str,

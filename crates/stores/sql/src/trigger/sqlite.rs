@@ -42,7 +42,8 @@ pub const DIALECT: Dialect = Dialect {
     triggers: TRIGGERS,
     gaps: GAPS,
     purposes: &["insert", "update", "delete"],
-    revision: 0,
+    revision: 1,
+    earlier_flaw: "can round numbers to 15 digits",
     is_same_name: str::eq_ignore_ascii_case,
     hint: "it must be in the same file as the outbox",
     new_id: "lower(printf('%s-%s-4%.3s-a%.3s-%s', hex(randomblob(4)), hex(randomblob(2)), hex(randomblob(2)), \
@@ -159,16 +160,30 @@ fn fields(columns: &[Column], record: &str) -> String {
 /// Any column may hold bytes or infinity, which JSON cannot. A text is copied, or one that comes from `json()` would be embedded.
 fn value(record: &str, column: &Column) -> String {
     let name = format!("{record}.{}", DIALECT.quoted(&column.name));
+    format!("CASE {} ELSE {name} END", cases_of_texts(&name))
+}
+
+fn cases_of_texts(name: &str) -> String {
     format!(
-        "CASE WHEN typeof({name}) = 'blob' THEN hex({name}) WHEN typeof({name}) = 'text' OR {name} IN (9e999, -9e999) \
-         THEN {name} || '' ELSE {name} END"
+        "WHEN typeof({name}) = 'blob' THEN hex({name}) WHEN typeof({name}) = 'text' OR {name} IN (9e999, -9e999) \
+         THEN {name} || ''"
+    )
+}
+
+/// The [`value`] in a payload. SQLite may write a real with only 15 digits. If those are another number, it gets all 17.
+fn member(record: &str, column: &Column) -> String {
+    let name = format!("{record}.{}", DIALECT.quoted(&column.name));
+    format!(
+        "CASE {} WHEN typeof({name}) <> 'real' THEN {name} \
+         ELSE json(printf(iif(CAST(printf('%!.15g', {name}) AS REAL) = {name}, '%!.15g', '%!.17g'), {name})) END",
+        cases_of_texts(&name)
     )
 }
 
 /// A wide row is joined from several objects. No value is an object, so trimming removes only their own braces.
 fn row(plan: &Plan, record: &str) -> String {
     let object = |columns: &[Column]| {
-        format!("json_object({})", list(columns, ", ", |it| format!("{}, {}", literal(&it.name), value(record, it))))
+        format!("json_object({})", list(columns, ", ", |it| format!("{}, {}", literal(&it.name), member(record, it))))
     };
     if plan.columns.len() <= MEMBERS_MAX {
         return object(&plan.columns);

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use queuebox_core::{
     Fault,
     ports::{
+        Scope,
         blocker::{Blocker, Waiter},
         schema::{Finding, Hazard, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
     },
@@ -246,6 +247,14 @@ impl Schema for SqlServerStore {
 
     async fn connections(&self) -> Result<Option<queuebox_core::ports::schema::Connections>, Fault> {
         Ok(Some(self.count_connections().await?))
+    }
+
+    /// Pull clients name UTC in each of their statements, so the inbox has no such problem.
+    async fn local_times(&self, table: Scope) -> Result<Option<Hazard>, Fault> {
+        Ok(match table {
+            Scope::Outbox => self.local_times_of_outbox().await?,
+            Scope::Inbox => None,
+        })
     }
 
     async fn check_inbox_owner(&self, may_claim: bool) -> Result<Option<Hazard>, Fault> {

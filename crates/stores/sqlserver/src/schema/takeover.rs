@@ -120,11 +120,11 @@ impl SqlServerStore {
         let additions = optional::additions(&actual, &self.names).into_iter().filter(|it| actual.has(it.table().key));
         missing.extend(additions.flat_map(|change| self.statements(change)));
 
+        queuebox_sql::hazards::refuse_takeover(self.local_times_of_outbox().await?)?;
         let mut script = census::begin(self, &self.names, takeover, false, own.creation_time(&self.names)).await?;
         script.note("the script rewrites each row; inserts wait until it has ended");
         census::explain_order(self, &mut script, &self.names, takeover, &own, &order).await?;
         script.check_order(&self.names, takeover, has);
-        script.hazard(self.local_times().await?);
         script.check_key_header(self, takeover).await;
         let lock_timeout = format!("SET LOCK_TIMEOUT {}", LOCK_TIMEOUT_SECONDS * 1_000);
         let begin = ["SET XACT_ABORT ON", "SET QUOTED_IDENTIFIER ON", &lock_timeout, "BEGIN TRANSACTION"];

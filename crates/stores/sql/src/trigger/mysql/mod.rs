@@ -67,6 +67,7 @@ pub const DIALECT: Dialect = Dialect {
     gaps: GAPS,
     purposes: &["insert", "update", "delete"],
     revision: 1,
+    earlier_flaw: "can miss changes",
     is_same_name: str::eq_ignore_ascii_case,
     hint: "write NAME or DATABASE.NAME, and grant SELECT on it to the user in the manifest",
     new_id: "UUID()",

@@ -32,6 +32,7 @@ pub const DIALECT: Dialect = Dialect {
     gaps: GAPS,
     purposes: &["publish"],
     revision: 1,
+    earlier_flaw: "can miss changes",
     is_same_name: str::eq,
     hint: "write NAME or SCHEMA.NAME, in the case that the database has",
     new_id: "gen_random_uuid()",
