@@ -256,13 +256,20 @@ impl Expression {
     /// The expression failed or has no result, a bound was met, or the input or the result cannot be handled.
     pub async fn json(&self, input: Bytes, variables: Variables, bounds: Bounds) -> Result<Bytes, EvaluationError> {
         let read_input = if self.takes_text { read_text } else { read };
+        // Rounding 19.899999999999999 gives the very same double, which must then be written as 19.9.
+        let rounds = self.source.contains("$round");
         self.run(input.len(), bounds, move |program, cancel| {
-            let result =
-                evaluate_on(program, &read_input(&input, bounds.memory.input_max())?, &variables, bounds, cancel)?;
+            let mut data = read_input(&input, bounds.memory.input_max())?;
+            if rounds {
+                data.numbers.forget_spellings();
+            }
+            let result = evaluate_on(program, &data, &variables, bounds, cancel)?;
+            let Input { value, numbers } = data;
+            drop(value);
             if result.is_undefined() {
                 return Err(EvaluationError::new(NO_RESULT));
             }
-            let text = write(&result, bounds)?;
+            let text = write(&result, &numbers, bounds)?;
             json::scan(&text, bounds.json, &mut ())
                 .map_err(|problem| EvaluationError::new(format!("result: {problem}")))?;
             Ok(Bytes::from(text))
@@ -276,12 +283,16 @@ impl Expression {
     /// As [`Expression::json`].
     pub async fn attribute(&self, input: Bytes, bounds: Bounds) -> Result<Option<String>, EvaluationError> {
         self.run(input.len(), bounds, move |program, cancel| {
-            Ok(match evaluate(program, &input, &Variables::default(), bounds, cancel)? {
+            let data = read(&input, bounds.memory.input_max())?;
+            Ok(match evaluate_on(program, &data, &Variables::default(), bounds, cancel)? {
                 JValue::String(text) => {
                     raw_json::refuse_mark(&text)?;
                     Some(text.to_string()).filter(|text| !text.trim().is_empty())
                 }
                 JValue::Bool(bool) => Some(bool.to_string()),
+                JValue::Number(number) if let Some(spelling) = data.numbers.spelling(number) => {
+                    Some(spelling.to_owned())
+                }
                 JValue::Number(number) => Some(number_text(number)?),
                 other => long_numbers::digits(&other).map(str::to_owned),
             })
@@ -381,16 +392,6 @@ fn out_of_memory() -> EvaluationError {
 fn too_slow(bounds: Bounds) -> EvaluationError {
     let sentence = format!("the expression took longer than {}ms of processor time", bounds.timeout.as_millis());
     EvaluationError { sentence, exceeded: Some(Exceeded::Time) }
-}
-
-fn evaluate(
-    program: &Program,
-    input: &[u8],
-    variables: &Variables,
-    bounds: Bounds,
-    cancel: CancelToken,
-) -> Result<JValue, EvaluationError> {
-    evaluate_on(program, &read(input, bounds.memory.input_max())?, variables, bounds, cancel)
 }
 
 fn evaluate_on(
@@ -499,6 +500,7 @@ fn read(input: &[u8], bytes_max: u64) -> Result<Input, EvaluationError> {
     if builder.bytes_left.is_none() {
         return Err(EvaluationError::too_large("the parsed input would take", bytes_max));
     }
+    builder.numbers.forget_ambiguous_spellings(input);
     Ok(Input { value: builder.root, numbers: builder.numbers })
 }
 
@@ -559,11 +561,17 @@ impl Sink for Builder {
                 self.numbers.note(digits, number);
                 JValue::Number(number)
             }
-            Scalar::Number(digits) if self.take(memory::LONG_NUMBER + digits.len() as u64) => {
+            Scalar::Number(digits) if !self.take(memory::LONG_NUMBER + digits.len() as u64) => return,
+            Scalar::Number(digits) if json::is_double(digits) => {
+                let number = digits.parse().unwrap_or(f64::NAN);
+                self.numbers.note_spelling(digits, number);
+                JValue::Number(number)
+            }
+            Scalar::Number(digits) => {
                 self.numbers.has_long = true;
                 long_numbers::carry(digits)
             }
-            Scalar::Text(_) | Scalar::Number(_) => return,
+            Scalar::Text(_) => return,
         };
         self.add(value);
     }
@@ -598,7 +606,7 @@ fn from_serde(value: &Value) -> JValue {
 
 /// The result as JSON text. Without recursion, and never longer than the bound: a result may nest as deep and grow as large
 /// as the expression likes.
-fn write(result: &JValue, bounds: Bounds) -> Result<Vec<u8>, EvaluationError> {
+fn write(result: &JValue, numbers: &long_numbers::Found, bounds: Bounds) -> Result<Vec<u8>, EvaluationError> {
     enum Step<'a> {
         Value(&'a JValue),
         Name(&'a str),
@@ -641,6 +649,9 @@ fn write(result: &JValue, bounds: Bounds) -> Result<Vec<u8>, EvaluationError> {
             }
             Step::Value(JValue::Null | JValue::Undefined) => out.extend_from_slice(b"null"),
             Step::Value(JValue::Bool(bool)) => out.extend_from_slice(if *bool { b"true" } else { b"false" }),
+            Step::Value(JValue::Number(number)) if let Some(spelling) = numbers.spelling(*number) => {
+                out.extend_from_slice(spelling.as_bytes());
+            }
             // With an exponent, a receiver would take a round amount of 24 digits for a double.
             Step::Value(JValue::Number(number)) if (1e21..1e80).contains(&number.abs()) => {
                 out.extend_from_slice(number.to_string().as_bytes());

@@ -24,7 +24,7 @@ fn rounded_number(expression: &str) -> Option<String> {
     let mut words = code.split(|character: char| !character.is_alphanumeric() && !matches!(character, '.' | '_'));
     let is_changed = |word: &&str| {
         let is_number = word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.')) && word.parse::<f64>().is_ok();
-        is_number && !queuebox_core::json::survives_double(word)
+        is_number && !queuebox_core::json::is_double(word)
     };
     words.find(is_changed).map(str::to_owned)
 }

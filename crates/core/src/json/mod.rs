@@ -6,5 +6,5 @@ mod numbers;
 pub mod raw;
 mod scan;
 
-pub use numbers::{compare_numbers, growth_of, has_long_number, has_number, survives_double};
+pub use numbers::{compare_numbers, growth_of, has_long_number, has_number, is_double, survives_double};
 pub use scan::{Limits, Scalar, Sink, Unusable, is_json, scan};

@@ -2,6 +2,9 @@
 
 use super::scan::{Limits, Scalar, Sink, Unusable, growth, scan};
 
+/// This many digits tell all doubles apart.
+const DOUBLE_DIGITS_MAX: usize = 17;
+
 /// True when `digits`, the text of a JSON number, is the same number after a trip through a double: the shortest text of the
 /// double has the same value. `1.10` survives, `0.12345678901234567890123` and `12345678901234567890` do not.
 pub fn survives_double(digits: &str) -> bool {
@@ -14,6 +17,18 @@ pub fn survives_double(digits: &str) -> bool {
         Ok(double) if double.is_finite() => Decimal::of(digits) == Decimal::of(&format!("{double:e}")),
         _ => false,
     }
+}
+
+/// Whether `digits`, the text of a JSON number, is the text of a double. That is its shortest text, or a fraction of up to 17
+/// digits to which the double rounds: C and PHP print 19.9 as `19.899999999999999`.
+pub fn is_double(digits: &str) -> bool {
+    if survives_double(digits) {
+        return true;
+    }
+    let written = Decimal::of(digits);
+    let count = written.digits.len();
+    let rounds_to_it = |double: f64| double.is_finite() && Decimal::of(&format!("{double:.*e}", count - 1)) == written;
+    digits.contains('.') && (1..=DOUBLE_DIGITS_MAX).contains(&count) && digits.parse().is_ok_and(rounds_to_it)
 }
 
 /// Whether a JSON text has a number whose digits pass this test.
@@ -127,7 +142,26 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_fraction_of_up_to_17_digits_is_the_double_that_rounds_to_it() {
+        for digits in ["19.899999999999999", "-0.10000000000000001", "9.9999999999999992e+22", "4.9E-324", "19.9", "7"]
+        {
+            assert!(is_double(digits), "{digits}");
+        }
+        for digits in
+            ["19.899999999999998", "19.8999999999999986", "12345678901234.567", "72057594037927936", "1.0e999"]
+        {
+            assert!(!is_double(digits), "{digits}");
+        }
+    }
+
     proptest! {
+        #[test]
+        fn a_double_with_17_digits_is_a_double(double in proptest::num::f64::NORMAL | proptest::num::f64::SUBNORMAL) {
+            let digits = format!("{double:.16e}");
+            prop_assert!(is_double(&digits));
+        }
+
         #[test]
         fn numbers_compare_as_their_doubles_do(left in -1e6..1e6_f64, right in -1e6..1e6_f64, scale in -9..9) {
             for right in [right * 10_f64.powi(scale), left, 0.0] {

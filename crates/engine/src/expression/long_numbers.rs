@@ -1,4 +1,4 @@
-//! Carries a *long number*, which is one that a double would change, through an expression.
+//! Carries a *long number*, which is one that is no double's text, through an expression.
 //!
 //! The library's numbers are doubles. So a long number is an object there, whose only name is a random mark and the digits.
 //! Copying keeps it, and whatever would compute with it fails, because it is not a number. For an input that has one, the
@@ -6,8 +6,16 @@
 //!
 //! JSONata writes a fraction into a string with 15 digits. So a *fine fraction* of the input, which a double holds with 16
 //! or 17, becomes a long number just before that. Two times in microseconds would otherwise give the same key.
+//!
+//! A fraction such as `19.899999999999999` is a double, but not in its shortest text. It could also be an exact amount or
+//! part of a stored key, so wherever that double is written, it gets the *spelling* of the input again.
 
-use std::{cmp::Ordering, collections::HashSet, rc::Rc, sync::LazyLock};
+use std::{
+    cmp::Ordering,
+    collections::{HashMap, HashSet},
+    rc::Rc,
+    sync::LazyLock,
+};
 
 use jsonata_core::{
     ast::{AstNode, BinaryOp},
@@ -17,7 +25,7 @@ use jsonata_core::{
 };
 
 use super::{raw_json, strings};
-use crate::json;
+use crate::json::{self, Scalar, Sink};
 
 /// It begins with the mark of `$rawJson`, so a result that has it as text is refused.
 static MARK: LazyLock<String> = LazyLock::new(|| format!("{}#", *raw_json::MARK));
@@ -50,11 +58,13 @@ const SEARCHED_MAX: usize = 1_000_000;
 const DEPTH_MAX: usize = 200;
 
 /// The numbers of an input that need care.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub(super) struct Found {
     pub has_long: bool,
     /// The bits of the fine fractions.
     fine: Rc<HashSet<u64>>,
+    /// The spellings, by the bits of their doubles.
+    spellings: Rc<HashMap<u64, String>>,
 }
 
 impl Found {
@@ -65,8 +75,47 @@ impl Found {
         }
     }
 
+    /// Takes a double whose text is not its shortest.
+    pub fn note_spelling(&mut self, digits: &str, number: f64) {
+        self.note(digits, number);
+        Rc::make_mut(&mut self.spellings).insert(number.to_bits(), digits.to_owned());
+    }
+
+    /// Forgets the spelling of each double that `input` writes in two ways, since one must not replace the other.
+    pub fn forget_ambiguous_spellings(&mut self, input: &[u8]) {
+        struct Search<'a>(&'a mut HashMap<u64, String>);
+        impl Sink for Search<'_> {
+            fn scalar(&mut self, value: Scalar<'_>) {
+                if let Scalar::Number(digits) = value
+                    && let Ok(bits) = digits.parse().map(f64::to_bits)
+                    && self.0.get(&bits).is_some_and(|spelling| json::compare_numbers(spelling, digits).is_ne())
+                    && json::is_double(digits)
+                {
+                    self.0.remove(&bits);
+                }
+            }
+        }
+        if !self.spellings.is_empty() {
+            // The input has passed this scan before.
+            let _ = json::scan(input, json::Limits::default(), &mut Search(Rc::make_mut(&mut self.spellings)));
+        }
+    }
+
+    pub fn forget_spellings(&mut self) {
+        self.spellings = Rc::default();
+    }
+
+    pub fn spelling(&self, number: f64) -> Option<&str> {
+        self.spellings.get(&number.to_bits()).map(String::as_str)
+    }
+
+    /// Whether JSONata would write a double of the input into a string with too few digits.
+    fn needs_all_digits(&self) -> bool {
+        !self.fine.is_empty() || !self.spellings.is_empty()
+    }
+
     pub fn is_empty(&self) -> bool {
-        !self.has_long && self.fine.is_empty()
+        !self.has_long && !self.needs_all_digits()
     }
 }
 
@@ -123,10 +172,10 @@ pub(super) fn register(found: &Found, evaluator: &mut Evaluator) -> Result<(), E
     fn argument(arguments: &[JValue], index: usize) -> &JValue {
         arguments.get(index).unwrap_or(&JValue::Undefined)
     }
-    let fine = Rc::clone(&found.fine);
+    let found = found.clone();
     evaluator.register_fn(WITH_ALL_DIGITS, move |all: &[JValue]| {
-        let mut left = if fine.is_empty() { 0 } else { SEARCHED_MAX };
-        Ok(with_all_digits(argument(all, 0), &fine, DEPTH_MAX, &mut left))
+        let mut left = if found.needs_all_digits() { SEARCHED_MAX } else { 0 };
+        Ok(with_all_digits(argument(all, 0), &found, DEPTH_MAX, &mut left))
     })?;
     evaluator.register_fn(IS_LONG, |all: &[JValue]| Ok(JValue::Bool(digits(argument(all, 0)).is_some())))?;
     evaluator.register_fn(SPELL_OUT, |all: &[JValue]| Ok(spell_out(argument(all, 0))))?;
@@ -134,15 +183,16 @@ pub(super) fn register(found: &Found, evaluator: &mut Evaluator) -> Result<(), E
     evaluator.register_fn(COMPARE, |all: &[JValue]| compare(argument(all, 0), argument(all, 1)))
 }
 
-/// Makes long numbers of the `fine` fractions in a value. It looks at no more than `left` values.
-fn with_all_digits(value: &JValue, fine: &HashSet<u64>, depth: usize, left: &mut usize) -> JValue {
+/// Makes long numbers of the fine fractions and the spellings in a value. It looks at no more than `left` values.
+fn with_all_digits(value: &JValue, found: &Found, depth: usize, left: &mut usize) -> JValue {
     if depth == 0 || *left == 0 {
         return value.clone();
     }
     *left -= 1;
-    let mut within = |part| with_all_digits(part, fine, depth - 1, left);
+    let mut within = |part| with_all_digits(part, found, depth - 1, left);
     match value {
-        JValue::Number(number) if fine.contains(&number.to_bits()) => {
+        JValue::Number(number) if let Some(spelling) = found.spelling(*number) => carry(spelling),
+        JValue::Number(number) if found.fine.contains(&number.to_bits()) => {
             carry(&super::number_text(*number).unwrap_or_default())
         }
         JValue::Array(items) => JValue::array(items.iter().map(within).collect()),

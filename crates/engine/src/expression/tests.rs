@@ -38,7 +38,7 @@ proptest! {
     fn a_document_survives_the_library(document in document()) {
         let text = document.to_string();
         let read = read(text.as_bytes(), u64::MAX).unwrap();
-        let written = write(&read.value, Bounds::default()).unwrap();
+        let written = write(&read.value, &read.numbers, Bounds::default()).unwrap();
         let again: Value = serde_json::from_slice(&written).unwrap();
         prop_assert!(same(&again, &document), "{} became {}", document, again);
     }
@@ -267,7 +267,13 @@ async fn an_endless_expression_holds_nobody_else() {
 fn in_small_worker(source: &str, input: &str) -> Result<JValue, EvaluationError> {
     let bounds = Bounds { memory: MemoryLimit(25 << 20), timeout: Duration::from_secs(60), ..Bounds::default() };
     let program = Expression::compile(source).unwrap().program;
-    evaluate(&program, input.as_bytes(), &Variables::default(), bounds, CancelToken::new())
+    evaluate_on(
+        &program,
+        &read(input.as_bytes(), bounds.memory.input_max())?,
+        &Variables::default(),
+        bounds,
+        CancelToken::new(),
+    )
 }
 
 #[test]

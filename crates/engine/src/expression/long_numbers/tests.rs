@@ -25,7 +25,7 @@ async fn eval(source: &str, input: &str) -> Result<String, String> {
 }
 
 fn order() -> String {
-    format!(r#"{{"id":{ID},"price":0.10000000000000001,"lines":[{{"id":{NEXT_ID},"n":2}},{{"id":7,"n":3}}]}}"#)
+    format!(r#"{{"id":{ID},"price":0.100000000000000001,"lines":[{{"id":{NEXT_ID},"n":2}},{{"id":7,"n":3}}]}}"#)
 }
 
 #[tokio::test]
@@ -95,6 +95,32 @@ async fn long_number_is_a_number_where_nothing_computes_with_it() {
 async fn fine_fraction_keeps_its_digits_in_a_string_and_can_be_computed_with() {
     let result = eval("['a-' & ts, '' & (0.1 + 0.2), $floor(ts)]", r#"{"ts":1736098395.123456}"#).await;
     assert_eq!(result.unwrap(), r#"["a-1736098395.123456","0.3",1736098395]"#);
+}
+
+#[tokio::test]
+async fn double_with_17_digits_can_be_computed_with_and_keeps_its_spelling() {
+    let input = r#"{"price":19.899999999999999,"fee":5}"#;
+    for (source, expected) in [
+        ("[price + fee, $sum([price, fee]), price = 19.9, price < 19.9]", "[24.9,24.9,true,false]"),
+        ("[$round(price, 2), 'EUR ' & $round(price, 2)]", r#"[19.9,"EUR 19.9"]"#),
+        ("$", input),
+        ("['a-' & price, $string(price)]", r#"["a-19.899999999999999","19.899999999999999"]"#),
+    ] {
+        assert_eq!(eval(source, input).await.unwrap(), expected, "{source}");
+    }
+    assert_eq!(eval("$", "[19.9,19.899999999999999]").await.unwrap(), "[19.9,19.9]");
+}
+
+/// Keys are stored data. These two times are the same double.
+#[tokio::test]
+async fn key_has_the_digits_of_its_sender() {
+    for time in ["1736098395.1234579", "1736098395.123458"] {
+        for source in ["ts", "'' & ts"] {
+            let input = format!(r#"{{"ts":{time}}}"#);
+            let key = Expression::compile(source).unwrap().attribute(input.into(), patient()).await.unwrap().unwrap();
+            assert_eq!(key, time, "{source}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -41,6 +41,6 @@ fn collect(one: Option<&Value>, two: Option<&Value>, path: &str, found: &mut Vec
 
 /// `1.50` is `1.5`. Numbers with more digits than a double has must be written alike.
 fn is_same_number(one: &Number, two: &Number) -> bool {
-    let exact = |number: &Number| number.as_f64().filter(|_| crate::json::survives_double(&number.to_string()));
+    let exact = |number: &Number| number.as_f64().filter(|_| crate::json::is_double(&number.to_string()));
     one == two || exact(one).is_some_and(|one| Some(one) == exact(two))
 }
