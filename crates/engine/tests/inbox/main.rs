@@ -5,6 +5,7 @@ mod admissions;
 mod attributes;
 mod bodies;
 mod direct_forward;
+mod encodings;
 mod fake;
 mod forwarder;
 mod intake;

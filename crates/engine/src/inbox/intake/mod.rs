@@ -30,6 +30,7 @@ mod kept_body;
 mod key_conflict;
 mod late;
 mod prepare;
+mod reduce;
 mod refused;
 mod replay;
 mod split;

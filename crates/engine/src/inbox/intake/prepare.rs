@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
-    Fault, headers,
+    headers,
     message::{Consumption, DeadCode, Format, NewInboxRow},
     ports::{Admission, Received, source::Refusal},
     settings::{BodyMode, RepeatRule},
@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     inbox::{
-        attributes::{self, Attributes, DIGEST, KEY_CHARACTERS_MAX, KeyOrigin, digest, key_problem},
+        attributes::{self, Attributes, KEY_CHARACTERS_MAX, KeyOrigin, digest, key_problem},
         fallback_key::message_id,
         observer::{Arrival, InboxEvent, Rejection},
     },
@@ -153,8 +153,7 @@ impl SourceIntake {
         if !config.kind.is_broker() {
             return self.refuse(Refusal::TimedOut, Rejection::ExtractionFailed, reason);
         }
-        let attributes = Attributes { key_origin: KeyOrigin::Trusted, ..fitting(config, attributes) };
-        let candidate = self.row(received, unread_key(config, received), attributes, received.body.clone());
+        let candidate = self.row_without_key(received, attributes, received.body.clone());
         let cure = "correct that, and have the message sent again, because a replay would lack its keys";
         dead(candidate, DeadCode::Rejected, &format!("{reason}; {cure}"))
     }
@@ -196,13 +195,17 @@ impl SourceIntake {
 
     /// The row of a message whose body is not read.
     fn unread_row(&self, received: &Received, payload: Bytes) -> Box<Candidate> {
-        let attributes = fitting(self.config(), self.reader.without_body(self.config(), received));
-        self.row(
-            received,
-            unread_key(self.config(), received),
-            Attributes { key_origin: KeyOrigin::Trusted, ..attributes },
-            payload,
-        )
+        self.row_without_key(received, self.reader.without_body(self.config(), received), payload)
+    }
+
+    /// The row of a message whose key is not known.
+    fn row_without_key(&self, received: &Received, attributes: Attributes, payload: Bytes) -> Box<Candidate> {
+        let config = self.config();
+        let has_identity = message_id(config.kind, received).is_some() || received.position.is_some();
+        let merges_bodies = !config.kind.is_broker() || config.settings.repeat_rule == RepeatRule::Body;
+        let key_origin = if has_identity || merges_bodies { KeyOrigin::Trusted } else { KeyOrigin::Digest };
+        let attributes = Attributes { key_origin, ..fitting(config, attributes) };
+        self.row(received, unread_key(config, received), attributes, payload)
     }
 
     /// The dead letter of an element of a batch. Its key comes from its bytes, so that a corrected one is no duplicate.
@@ -290,34 +293,7 @@ pub(super) fn dead(mut candidate: Box<Candidate>, code: DeadCode, reason: &str) 
     Prepared::Row(candidate)
 }
 
-/// The dead row for a broker message that the database refused, for whatever it holds. First the body is wrapped up, then the
-/// columns are emptied and the key is replaced by its digest. `None`: nothing is left that could be the cause.
-pub(super) fn reduced(mut row: NewInboxRow, fault: &Fault) -> Option<NewInboxRow> {
-    match row.dead.take() {
-        None => {
-            row.payload = wrapped(&row.payload);
-            row.format = Format::Json;
-            row.dead = Some(DeadCode::NotJson.because(fault.whole()));
-        }
-        Some(error) if row.idempotency_key.starts_with(DIGEST) && error.starts_with(DeadCode::BadKey.as_str()) => {
-            return None;
-        }
-        Some(_) => {
-            if !row.idempotency_key.starts_with(DIGEST) {
-                row.idempotency_key = digest(row.idempotency_key.as_bytes());
-            }
-            row.aggregate_id = None;
-            row.event_type = None;
-            row.topic = None;
-            row.correlation_id = None;
-            row.trace_parent = None;
-            row.dead = Some(DeadCode::BadKey.because(fault.whole()));
-        }
-    }
-    Some(row)
-}
-
-/// The key of a broker message whose body is not read. It is never that of another message.
+/// The key of a broker message whose body is not read. Only equal bodies without an id or a position share it.
 pub(super) fn unread_key(config: &SourceConfig, received: &Received) -> String {
     let id = message_id(config.kind, received).unwrap_or_default();
     let position = received.position.as_deref().unwrap_or_default();

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use queuebox_core::{
-    message::{DeadCode, NewInboxRow},
+    message::DeadCode,
     ports::{Admission, Received, source::Refusal},
     redact::redact,
     settings::{BodyMode, RepeatRule},
@@ -135,18 +135,6 @@ fn is_read(config: &SourceConfig, name: &str) -> bool {
     );
     names.iter().any(|read| read.eq_ignore_ascii_case(name))
         || config.transform.as_ref().is_some_and(|transform| transform.expression.source().contains(name))
-}
-
-/// Leaves only ASCII in a dead letter that the database has refused. Returns whether that has changed it.
-pub(super) fn reduce(row: &mut NewInboxRow) -> bool {
-    let mut is_changed = !row.payload.is_ascii();
-    if is_changed {
-        row.payload = in_base64(&body_of(&row.payload));
-    }
-    for column in [&mut row.aggregate_id, &mut row.event_type, &mut row.topic, &mut row.correlation_id] {
-        is_changed |= column.take_if(|text| !text.is_ascii()).is_some();
-    }
-    is_changed
 }
 
 /// The body in the payload of a dead letter. A payload that a user has corrected may be the body itself.

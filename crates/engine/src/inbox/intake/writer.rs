@@ -16,7 +16,8 @@ use super::{
     candidate::{Candidate, Role, no_response},
     final_keys,
     key_conflict::{self, Compared},
-    prepare, unstorable,
+    reduce::reduce,
+    unstorable,
 };
 use crate::inbox::{
     attributes::Warnings,
@@ -247,9 +248,8 @@ impl Writer {
         if self.mode.takes_unstorable() && unstorable::store_as_bytes(candidate) {
             return Step::Changed;
         }
-        let row = &mut candidate.row;
         if matches!(candidate.role, Role::RefusedWebhook { .. }) {
-            return if super::refused::reduce(row) { Step::Changed } else { refusal() };
+            return if reduce(&mut candidate.row, &fault) { Step::Changed } else { refusal() };
         }
         if commit == Commit::Together && self.config.settings.keeps_invalid_elements {
             return refusal();
@@ -262,9 +262,7 @@ impl Writer {
                 return refusal();
             }
         }
-        let Some(reduced) = prepare::reduced(row.clone(), &fault) else { return Step::Done(Admission::Failed(fault)) };
-        *row = reduced;
-        Step::Changed
+        if reduce(&mut candidate.row, &fault) { Step::Changed } else { Step::Done(Admission::Failed(fault)) }
     }
 
     /// Counts a new row, and returns the response for its sender.
