@@ -221,7 +221,10 @@ impl Reader {
             (_, Some(key)) => (Some((key, KeyOrigin::Named)), None),
             (_, None) => (fallback_key(config, received), former_key(config, received, default_id)),
         };
-        let by_rule = |(key, origin)| (key, if rule == RepeatRule::Key { KeyOrigin::Trusted } else { origin });
+        // A digest only stands in for a missing key, so it is not trusted unless the manifest chooses it.
+        let is_trusted =
+            |origin| rule == RepeatRule::Key && (origin != KeyOrigin::Digest || config.settings.withholds_equal_bodies);
+        let by_rule = |(key, origin)| (key, if is_trusted(origin) { KeyOrigin::Trusted } else { origin });
         let (idempotency_key, origin) = key.map(by_rule).unzip();
         Attributes {
             idempotency_key,

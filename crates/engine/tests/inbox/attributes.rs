@@ -86,7 +86,7 @@ async fn key_origin_order() {
         })
     };
     let record = || Received { message_id: None, ..bare(EMPTY) };
-    assert_eq!(read(kafka(false, KeyFallback::Digest), record()).await.0, EMPTY_DIGEST);
+    assert!(read(kafka(false, KeyFallback::Digest), record()).await.0.starts_with(&format!("{EMPTY_DIGEST}:")));
     assert_eq!(read(kafka(false, KeyFallback::Position), record()).await.0, "t/0/5");
     assert_eq!(read(kafka(true, KeyFallback::Position), record()).await.0, "record");
     assert_eq!(read(kafka(false, KeyFallback::Digest), Received { body: Bytes::new(), ..record() }).await.0, "t/0/5");

@@ -259,11 +259,12 @@ async fn broker_not_json_is_one_dead_row() {
         (br#"{"id":"a\u0000b"}"#, r#"{"raw":"{\"id\":\"a\\u0000b\"}"}"#),
     ];
     for (index, (body, payload)) in bodies.into_iter().enumerate() {
-        assert!(matches!(world.admit(message(Bytes::from_static(body))).await, Admission::Stored(_)));
+        let received = Received { message_id: Some(format!("m{index}")), ..message(Bytes::from_static(body)) };
+        assert!(matches!(world.admit(received.clone()).await, Admission::Stored(_)));
         let dead = world.inbox.rows().remove(index);
         assert_eq!(dead.row.payload, payload);
         assert!(dead.last_error.unwrap().starts_with("not_json: "), "{body:?}");
-        assert_eq!(world.admit(message(Bytes::from_static(body))).await, Admission::Duplicate);
+        assert_eq!(world.admit(received).await, Admission::Duplicate);
     }
     assert!(matches!(world.admit(message(r#"{"id":1}"#)).await, Admission::Stored(_)), "the next one is stored");
     assert_eq!(world.inbox.rows().last().unwrap().state, State::Pending);

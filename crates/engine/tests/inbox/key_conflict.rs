@@ -81,22 +81,29 @@ async fn another_event_type_in_a_header_is_no_repeat() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_queue_shows_a_redelivery_by_its_flag_and_headers() {
-    let world = world(comparing(SourceKind::RabbitMq));
-    let first = |task| with_headers("{}", &[("task", task)]);
-    let again =
-        |task| Received { is_redelivered: true, ..with_headers("{}", &[("task", task), ("x-delivery-count", "1")]) };
-    for (received, rows) in [
-        (first("a"), 1),
-        (again("a"), 1),
-        (first("a"), 2),
-        (first("b"), 3),
-        (first("b"), 4),
-        (again("b"), 4),
-        (again("c"), 5),
-    ] {
-        world.admit(received).await;
-        assert_eq!(codes(&world), vec!["pending"; rows]);
+async fn a_redelivered_message_without_key_or_position_is_stored() {
+    for repeat_rule in [RepeatRule::KeyAndBody, RepeatRule::Key] {
+        let world = world(with(source(SourceKind::RabbitMq), |it| it.settings.repeat_rule = repeat_rule));
+        let again = Received { is_redelivered: true, ..message("{}") };
+        world.admit(message("{}")).await;
+        world.admit(again.clone()).await;
+        world.intake.admit(vec![again.clone(), again]).await;
+        assert_eq!(codes(&world), ["pending"; 4], "{repeat_rule:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_redelivered_message_is_withheld_or_dropped_if_the_manifest_chooses_the_digest() {
+    for (repeat_rule, expected) in
+        [(RepeatRule::KeyAndBody, &["pending", "doubtful_repeat"][..]), (RepeatRule::Body, &["pending"])]
+    {
+        let world = world(with(source(SourceKind::RabbitMq), |it| {
+            it.settings.repeat_rule = repeat_rule;
+            it.settings.withholds_equal_bodies = true;
+        }));
+        world.admit(message("{}")).await;
+        world.admit(Received { is_redelivered: true, ..message("{}") }).await;
+        assert_eq!(codes(&world), expected);
     }
 }
 

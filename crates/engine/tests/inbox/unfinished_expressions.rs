@@ -2,7 +2,7 @@
 
 use queuebox_core::{
     message::State,
-    ports::{Admission, source::Refusal},
+    ports::{Admission, Received, source::Refusal},
 };
 use queuebox_engine::{
     expression::Expression,
@@ -41,13 +41,14 @@ async fn a_slow_attribute_expression_refuses_its_webhook() {
 async fn a_slow_attribute_expression_makes_a_dead_letter_that_takes_no_key() {
     for field in FIELDS {
         let world = world(endless_if_slow(SourceKind::Kafka, field));
-        world.admit(message(SLOW)).await;
+        let record = Received { position: Some("t/0/1".into()), ..message(SLOW) };
+        world.admit(record.clone()).await;
         let dead = world.inbox.only_row();
         assert_eq!((dead.state, dead.row.payload), (State::Dead, SLOW.into()));
         let error = dead.last_error.unwrap();
         assert!(error.starts_with(&format!("rejected: {field}: the expression took longer")), "{error}");
         assert!(error.contains("have the message sent again"), "{error}");
-        assert_eq!(world.admit(message(SLOW)).await, Admission::Duplicate);
+        assert_eq!(world.admit(record).await, Admission::Duplicate);
         assert!(matches!(world.admit(message(r#"{"id":"path"}"#)).await, Admission::Stored(_)));
     }
 }

@@ -70,7 +70,8 @@ pub async fn nothing_is_lost(world: &World, sender: &Sender) -> Result<(), Strin
 /// Each event has one row, with the right code, and each key has one row that is no dead letter.
 pub async fn nothing_is_doubled(world: &World, sender: &Sender) {
     // A queue of RabbitMQ has nothing by which a Source without a key could know a redelivered message.
-    let may_repeat = sender.key == Key::None && sender.protocol == Protocol::Broker(BrokerKind::RabbitMq);
+    let lacks_key = matches!(sender.key, Key::Missing | Key::OfBroker | Key::None);
+    let may_repeat = lacks_key && sender.protocol == Protocol::Broker(BrokerKind::RabbitMq);
     let mut events = BTreeSet::new();
     let mut passed_on: BTreeMap<String, usize> = BTreeMap::new();
     for Row { sent, code } in rows(world, sender).await {

@@ -14,7 +14,7 @@ use queuebox_core::{
 
 use super::{
     SourceConfig,
-    delivery::{Delivery, fingerprint},
+    delivery::{fingerprint, position},
     difference,
 };
 use crate::inbox::attributes::{self, KeyOrigin, digest};
@@ -34,7 +34,7 @@ pub(super) struct Evidence {
     /// The digest of the sender's name, if the key is unique only for that sender.
     pub(super) sender: Option<String>,
     pub(super) origin: KeyOrigin,
-    delivery: Delivery,
+    pub(super) has_position: bool,
 }
 
 /// What a row shows of the message that it was stored for.
@@ -49,11 +49,11 @@ pub(super) struct Marks {
     pub(super) message_id: Option<String>,
 }
 
-/// Why a message is surely not the one that has its key.
+/// Why a message is not taken for the one that has its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Distinction {
     Sender,
-    /// It has no key of its own, and the broker shows another position or a first delivery.
+    /// It has no key of its own, and the broker shows another position or none.
     Delivery,
 }
 
@@ -100,7 +100,7 @@ impl Evidence {
                 digest(&received.body) + &marked('/', event_type) + &marked('?', attributes::query(config, received))
             }
         };
-        Some(Self { content, sender, origin, delivery: Delivery::of(received) })
+        Some(Self { content, sender, origin, has_position: position(received).is_some() })
     }
 
     pub(super) fn without_sender(self) -> Self {
@@ -117,12 +117,12 @@ impl Evidence {
 
     /// Whether the digests of a stored row prove a repeat, so that no more of the row is needed.
     pub(super) fn matches(&self, stored_digests: &str) -> bool {
-        self.digests() == stored_digests && !self.is_first_delivery()
+        self.digests() == stored_digests && !self.proves_nothing()
     }
 
-    /// The message has neither key nor position, and no consumer has had it before.
-    pub(super) fn is_first_delivery(&self) -> bool {
-        self.origin == KeyOrigin::Digest && self.delivery == Delivery::First
+    /// The message has neither key nor position, so nothing can show that it is a repeat.
+    pub(super) fn proves_nothing(&self) -> bool {
+        self.origin == KeyOrigin::Digest && !self.has_position
     }
 
     /// Whether the broker's delivery decides which message this is. It doesn't if the manifest chooses the digest.
@@ -134,17 +134,13 @@ impl Evidence {
         }
     }
 
-    pub(super) fn has_position(&self) -> bool {
-        self.delivery == Delivery::AtPosition
-    }
-
     /// What proves that the message is not the stored one, if anything does.
     pub(super) fn distinction(&self, config: &SourceConfig, stored: &Marks) -> Option<Distinction> {
         if differ(self.sender.as_deref(), stored.sender.as_deref()) {
             return Some(Distinction::Sender);
         }
         let is_other_delivery =
-            self.is_first_delivery() || stored.content.as_ref().is_some_and(|content| *content != self.content);
+            self.proves_nothing() || stored.content.as_ref().is_some_and(|content| *content != self.content);
         (is_other_delivery && self.is_known_by_delivery(config)).then_some(Distinction::Delivery)
     }
 
@@ -153,7 +149,7 @@ impl Evidence {
     pub(super) fn has_content_of(&self, stored: &Marks) -> bool {
         let Some(content) = &stored.content else { return false };
         match self.content.strip_prefix(content.as_str()) {
-            Some("") => !self.is_first_delivery(),
+            Some("") => !self.proves_nothing(),
             Some(rest) => rest.strip_prefix('/').is_some_and(|event_type| {
                 !event_type.contains('?') && stored.event_type.as_ref().is_none_or(|stored| stored == event_type)
             }),
@@ -172,8 +168,7 @@ impl Evidence {
         let clause = match (self.origin, &marks.content) {
             (KeyOrigin::Trusted, _) => return None,
             _ if self.has_content_of(&marks) => return None,
-            (KeyOrigin::Digest, None) if self.delivery == Delivery::Again => return None,
-            (KeyOrigin::Digest, _) => "it has no key and a known body, but the broker shows no redelivery",
+            (KeyOrigin::Digest, _) => "it has no key and a known body, but no position shows that it is a repeat",
             (_, Some(stored)) if differ(part('?', &self.content), part('?', stored)) => {
                 "the key is the same, but the queries differ"
             }

@@ -131,9 +131,9 @@ impl<'a> TakenKeys<'a> {
         }
         // Another worker may be about to store an equal body, and this message would then lose its place in its aggregate.
         let is_contested = evidence.origin == KeyOrigin::Digest && evidence.is_known_by_delivery(self.config);
-        if is_contested && evidence.has_position() && candidate.row.aggregate_id.is_some() {
+        if is_contested && evidence.has_position && candidate.row.aggregate_id.is_some() {
             candidate.evidence = None;
-            extend_by_content(candidate, evidence, &Marks::default());
+            extend_by_content(candidate, &evidence);
             return Ok(true);
         }
         self.marks.insert(key, Marks::of_digests(&evidence.digests()));

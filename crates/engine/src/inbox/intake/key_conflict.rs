@@ -52,10 +52,7 @@ pub(super) fn compare(config: &SourceConfig, candidate: &mut Candidate, stored: 
             Some(DeadCode::DoubtfulRepeat.because(&format!("it may repeat {other}: {}", difference.whole())));
         candidate.role = Role::DoubtfulRepeat { difference: difference.summary().to_owned() };
     }
-    extend_by_content(candidate, evidence, &marks);
-    if stored.is_none() {
-        candidate.evidence = None;
-    }
+    extend_by_content(candidate, &evidence);
     Compared::Conflict
 }
 
@@ -69,21 +66,17 @@ pub(super) fn set_apart(config: &SourceConfig, candidate: &mut Candidate, stored
             // The key now belongs to this sender, so only the content can still differ.
             candidate.evidence = Some(evidence.without_sender());
         }
-        _ => extend_by_content(candidate, evidence, stored),
+        _ => extend_by_content(candidate, &evidence),
     }
     Some(distinction)
 }
 
-/// Extends the candidate's key by the digests of its content. The new key proves a repeat, unless those digests don't.
-pub(super) fn extend_by_content(candidate: &mut Candidate, evidence: Evidence, stored: &Marks) {
+/// Extends the candidate's key by the digests of its content, so that the new key proves a repeat. If those digests prove
+/// nothing, it takes the id of the row instead.
+pub(super) fn extend_by_content(candidate: &mut Candidate, evidence: &Evidence) {
     let row = &mut candidate.row;
-    if stored.content.as_ref() == Some(&evidence.content) {
-        // A queue has delivered two messages that are alike in everything.
-        row.idempotency_key = extended(&row.idempotency_key, &row.id.to_string());
-    } else {
-        row.idempotency_key = extended(&row.idempotency_key, &evidence.content);
-        candidate.evidence = Some(evidence).filter(Evidence::is_first_delivery);
-    }
+    let suffix = if evidence.proves_nothing() { row.id.to_string() } else { evidence.content.clone() };
+    row.idempotency_key = extended(&row.idempotency_key, &suffix);
 }
 
 /// `key:suffix`, with digests for the parts that would make it too long.
