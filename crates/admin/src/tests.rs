@@ -72,7 +72,7 @@ spec: {relayRef: {name: shop}, topic: orders, idempotencyKeyPath: $.id, nats: {s
 apiVersion: queuebox.io/v1alpha1
 kind: Source
 metadata: {name: stripe}
-spec: {relayRef: {name: shop}, topic: payments, idempotencyKeyPath: $.id, http: {path: /stripe}}
+spec: {relayRef: {name: shop}, topic: payments, idempotencyKeyPath: $.id, http: {path: /stripe, auth: {none: {}}}}
 "#;
 
 fn relay(text: &str) -> Arc<Relay> {

@@ -361,6 +361,8 @@ pub struct Inbox {
     pub base_path: String,
     /// Largest body in bytes.
     pub max_body_bytes: u64,
+    /// The manifest sets it.
+    pub has_max_body_bytes: bool,
     /// Time to read a body.
     pub body_timeout: Duration,
     /// Bodies being read or stored, in bytes.

@@ -56,8 +56,6 @@ pub struct Manifests {
     pub problems: Vec<Problem>,
     /// What is odd, but harmless.
     pub warnings: Vec<Problem>,
-    /// Where a Relay without `http.address` listens, if an option or the environment says so.
-    pub usual_address: Option<std::net::IpAddr>,
 }
 
 /// Reads files and directories: every `.yaml`, `.yml` and `.json` in a directory and below, in the order of their names.

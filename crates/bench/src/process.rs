@@ -75,7 +75,8 @@ impl<'a> Program<'a> {
     ) -> anyhow::Result<Self> {
         let relay = json!({ "database": database_spec(&database.url), "routes": routes });
         let source = json!({
-            "relayRef": { "name": "bench" }, "http": { "path": "/bench" }, "topic": TOPIC, "idempotencyKeyPath": "$.id",
+            "relayRef": { "name": "bench" }, "topic": TOPIC, "idempotencyKeyPath": "$.id",
+            "http": { "path": "/bench", "auth": { "none": {} } },
         });
         let mut objects = vec![
             json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "bench" },

@@ -241,8 +241,6 @@ pub fn read(given: &Given) -> anyhow::Result<Manifests> {
     if let Some(folder) = &given.secrets {
         manifests = manifests.with_secrets_folder(folder);
     }
-    // The image sets it, so `check` refuses there what `run` would refuse.
-    manifests.usual_address = std::env::var(single_file::ADDRESS_VARIABLE).ok().and_then(|it| it.parse().ok());
     Ok(manifests)
 }
 
@@ -276,8 +274,7 @@ pub fn load_for(given: &Given, target: Target) -> anyhow::Result<Loaded> {
 
 /// [`load`] for a worker with these options.
 pub(crate) fn load_for_worker(options: &RunOptions) -> anyhow::Result<Loaded> {
-    let manifests = Manifests { usual_address: options.address, ..read(&options.given)? };
-    check(&options.given, manifests, if options.cluster { Target::Cluster } else { Target::Local })
+    load_for(&options.given, if options.cluster { Target::Cluster } else { Target::Local })
 }
 
 fn check(given: &Given, manifests: Manifests, target: Target) -> anyhow::Result<Loaded> {

@@ -68,14 +68,14 @@ fn fit_inbox(relay: &mut checked::Relay, limit: u64) {
     };
     let body_max = fitting.max(1 << 20);
     let inbox = &mut relay.inbox;
-    if inbox.max_body_bytes > body_max {
+    if inbox.has_max_body_bytes && inbox.max_body_bytes > body_max {
         tracing::warn!(
             bytes = body_max,
             memory_limit = limit,
             "inbox.maxBodySize is lowered to fit into the memory limit; larger webhooks get 413"
         );
-        inbox.max_body_bytes = body_max;
     }
+    inbox.max_body_bytes = inbox.max_body_bytes.min(body_max);
     // The copies of a large body leave no room for a second one.
     let in_flight_share = if is_large_body(inbox.max_body_bytes, limit) { WEBHOOK_SHARE } else { SHARE };
     let in_flight_max = (limit / in_flight_share).max(inbox.max_body_bytes);

@@ -22,6 +22,8 @@ pub struct Sender {
     pub success: Success,
     /// The idempotency key that the sender guarantees. It is the default of a Source that names none.
     pub key: Option<DefaultKey>,
+    /// The largest body that the sender sends, if that is more than a Relay takes by default.
+    pub largest_body_bytes: Option<u64>,
 }
 
 impl Sender {
@@ -92,7 +94,7 @@ pub fn github() -> Sender {
         algorithm: Algorithm::Hmac { hash: HmacAlgorithm::HmacSha1, secret: None },
         ..Scheme::in_header("X-Hub-Signature")
     });
-    Sender { schemes: vec![scheme], legacy_scheme, key, ..Sender::default() }
+    Sender { schemes: vec![scheme], legacy_scheme, key, largest_body_bytes: Some(25 << 20), ..Sender::default() }
 }
 
 /// Stripe.
@@ -222,6 +224,7 @@ pub fn meta() -> Sender {
         handshakes: vec![(subscribe, Proof::Token("hub.verify_token"))],
         success: Success::Ok,
         key: Some(DefaultKey { or_digest: true, ..ID }),
+        largest_body_bytes: Some(4 << 20),
         ..github()
     }
 }

@@ -33,7 +33,6 @@ spec:
   database:
     postgres:
       urlFrom: {env: DATABASE_URL}
-  inbox: {maxBodySize: 4MiB}                    # WhatsApp sends up to 3 MB
   routes:
     - topics: ["meta.**", "meta."]   # with and without a type
       destinations: [meta]

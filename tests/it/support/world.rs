@@ -118,13 +118,21 @@ impl World {
         self
     }
 
-    /// Adds or changes a Source. Without anything else it is an HTTP source at `/NAME` with `$.id` for the key.
+    /// Adds or changes a Source. Without anything else it is an open HTTP source at `/NAME` with `$.id` for the key.
     pub fn source(mut self, name: &str, patch: Value) -> Self {
         let mut base = json!({ "relayRef": { "name": "shop" }, "idempotencyKeyPath": "$.id" });
         if !["rabbitmq", "kafka", "nats", "sqs", "pubsub"].iter().any(|kind| patch.get(kind).is_some()) {
             merge(&mut base, json!({ "http": { "path": format!("/{name}") }, "topic": name }));
         }
-        merge(self.others.entry(("Source", name.to_owned())).or_insert(base), patch);
+        let spec = self.others.entry(("Source", name.to_owned())).or_insert(base);
+        if let Some(auth) = spec.pointer_mut("/http/auth").and_then(Value::as_object_mut) {
+            auth.remove("none");
+        }
+        merge(spec, patch);
+        if let Some(http) = spec.get_mut("http").filter(|http| http["auth"].as_object().is_none_or(|it| it.is_empty()))
+        {
+            http["auth"] = json!({ "none": {} });
+        }
         self
     }
 

@@ -22,6 +22,7 @@ pub(crate) struct SourceAuth {
     pub handshakes: Vec<Handshake>,
     pub success: Success,
     pub key: Option<DefaultKey>,
+    pub largest_body_bytes: Option<u64>,
 }
 
 pub(crate) fn admin_auth(checker: &Checker<'_>, at: &str, spec: Option<&InboundAuthSpec>) -> Option<InboundAuth> {
@@ -169,7 +170,13 @@ fn signed_by((secret, sender): (Accepted, Sender), token: Option<&Accepted>) -> 
     };
     let handshakes =
         sender.handshakes.into_iter().map(|(rule, proof)| Handshake { rule, auth: checked_by(proof) }).collect();
-    SourceAuth { auth, handshakes, success: sender.success, key: sender.key }
+    SourceAuth {
+        auth,
+        handshakes,
+        success: sender.success,
+        key: sender.key,
+        largest_body_bytes: sender.largest_body_bytes,
+    }
 }
 
 /// A sender that signs the time of its requests.

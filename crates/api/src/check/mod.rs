@@ -112,7 +112,7 @@ pub fn check(manifests: &Manifests, target: Target) -> Report {
     let cases: Vec<Checker<'_>> = manifests.objects.iter().map(|object| Checker::new(object, target)).collect();
     let mut report =
         Report { problems: manifests.problems.clone(), warnings: manifests.warnings.clone(), ..Report::default() };
-    let mut all = All { usual_address: manifests.usual_address, ..All::default() };
+    let mut all = All::default();
     for checker in &cases {
         match checker.kind {
             Kind::Relay => all.relays.push((checker, relay::check(checker))),

@@ -1,6 +1,6 @@
 //! Rules across objects, and the joining of a Relay with its Sources and Destinations.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::collections::BTreeMap;
 
 use super::{Checker, Report, Target, destination, relay, source};
 use crate::{checked, problem::Reason};
@@ -11,15 +11,12 @@ pub(super) struct All<'c> {
     pub relays: Vec<(&'c Checker<'c>, relay::Draft)>,
     pub destinations: Vec<(&'c Checker<'c>, destination::Draft)>,
     pub sources: Vec<(&'c Checker<'c>, source::Draft)>,
-    /// Where a Relay without an address listens, if the process was told.
-    pub usual_address: Option<IpAddr>,
 }
 
 impl All<'_> {
     pub(super) fn join(self, report: &mut Report) {
         self.check_relay_refs();
         self.check_paths();
-        self.check_auth();
         super::subscriptions::refuse_shared(&self.sources);
         self.check_routes();
         for (checker, draft) in &self.destinations {
@@ -50,12 +47,14 @@ impl All<'_> {
             destinations.extend(destination.finish(other, draft).filter(|_| other.is_valid()));
         }
         let mut sources = Vec::new();
+        let mut largest_body_bytes = None;
         for (other, source) in self.sources.iter().filter(|(other, _)| here(other)) {
             if source.relay != checker.object.name {
                 continue;
             }
             self.check_references(checker, draft, other);
             sources.extend(source.checked.clone().filter(|_| other.is_valid()));
+            largest_body_bytes = largest_body_bytes.max(source.largest_body_bytes);
         }
         self.check_references(checker, draft, checker);
         draft.warn(checker, &sources, &destinations);
@@ -69,6 +68,9 @@ impl All<'_> {
                         route.with_endpoints.push(destination.name.clone());
                     }
                 }
+            }
+            if let Some(bytes) = largest_body_bytes.filter(|_| !relay.inbox.has_max_body_bytes) {
+                relay.inbox.max_body_bytes = bytes.min(relay.inbox.max_bytes_in_flight);
             }
             report.relays.push(checked::Relay { sources, destinations, ..relay });
         }
@@ -101,24 +103,6 @@ impl All<'_> {
                     format!("duplicate value {path:?}: Source {} of the same Relay has this path", twin.object.name),
                     None,
                     Reason::PathConflict,
-                );
-            }
-        }
-    }
-
-    /// A forgotten `auth` must not open a Source to other machines.
-    fn check_auth(&self) {
-        for (checker, source) in self.sources.iter().filter(|(_, source)| source.lacks_auth) {
-            let relay = self.relays.iter().find(|(relay, _)| {
-                relay.object.namespace == checker.object.namespace && relay.object.name == source.relay
-            });
-            let address = relay.and_then(|(_, relay)| relay.address()).or(self.usual_address);
-            if checker.target == Target::Cluster || address.is_some_and(|it| !it.to_canonical().is_loopback()) {
-                checker.error_with_hint(
-                    "spec.http.auth",
-                    "required, because other machines can reach the Source",
-                    "set the sender's signature or token, or add \"auth: {none: {}}\" if everyone who reaches the port may \
-                     send messages",
                 );
             }
         }

@@ -135,11 +135,6 @@ impl Draft {
         }
     }
 
-    /// `http.address`.
-    pub fn address(&self) -> Option<std::net::IpAddr> {
-        self.parts.as_ref()?.http.address
-    }
-
     /// Warnings that need the sources and destinations.
     pub fn warn(&self, checker: &Checker<'_>, sources: &[checked::Source], destinations: &[checked::Destination]) {
         let Some(parts) = &self.parts else { return };

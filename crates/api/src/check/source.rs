@@ -27,8 +27,8 @@ pub(super) struct Draft {
     pub relay: String,
     /// Path of an http source.
     pub http_path: Option<String>,
-    /// It is an http source that says nothing of `auth`.
-    pub lacks_auth: bool,
+    /// The largest body of a known sender, if that is more than a Relay takes by default.
+    pub largest_body_bytes: Option<u64>,
     /// Whole only if the case has no problem.
     pub checked: Option<checked::Source>,
 }
@@ -66,7 +66,7 @@ pub(super) fn check(checker: &Checker<'_>) -> Draft {
     Draft {
         relay: spec.relay_ref.name.clone(),
         http_path: spec.connector.http.as_ref().map(|it| it.path.clone()).filter(|path| !path.is_empty()),
-        lacks_auth: spec.connector.http.as_ref().is_some_and(|http| http.auth.is_none()),
+        largest_body_bytes: attributes.largest_body_bytes,
         checked: connector.map(|connector| checked::Source {
             name: checker.object.name.clone(),
             paused: spec.paused.unwrap_or(false),
@@ -106,6 +106,7 @@ pub(crate) struct Attributes<'s> {
     pub split_path: Option<String>,
     /// The key is the one that a known sender guarantees.
     pub has_guaranteed_key: bool,
+    pub largest_body_bytes: Option<u64>,
     /// The path of the field that renames the key's header of a broker, if the manifest sets it.
     pub key_header_field: Option<String>,
     uses_broker_id: bool,
@@ -135,6 +136,7 @@ impl<'s> Attributes<'s> {
             settings: IntakeSettings::default(),
             split_path: None,
             has_guaranteed_key: false,
+            largest_body_bytes: None,
             key_header_field: None,
             uses_broker_id,
         };

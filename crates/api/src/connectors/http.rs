@@ -50,7 +50,7 @@ pub struct HttpSourceSpec {
     /// What an invalid element of a batch causes: Reject refuses the whole request, and DeadLetter stores the element as
     /// a dead letter next to the others. Needs split or cloudEvents. Default Reject, or DeadLetter with auth.sendgrid.
     pub invalid_elements: Option<InvalidElements>,
-    /// Authentication of requests. Required, unless the Relay listens only on a loopback address.
+    /// Authentication of requests. Required. To accept every request, write auth: {none: {}}.
     pub auth: Option<SourceAuthSpec>,
     /// Requests with which the sender tests the URL. The first rule that matches gives the response.
     #[schemars(length(max = 8))]
@@ -180,7 +180,17 @@ impl SourceDefinition for HttpSource {
     fn check(checker: &Checker<'_>, spec: &Self::Spec, source: &mut Attributes<'_>) -> Option<Self> {
         source.has_event_type |= spec.event_type_header.is_some();
         http::check_route_path(checker, "spec.http.path", &spec.path);
+        // Even a port on a loopback address can have a proxy in front of it.
+        if spec.auth.is_none() {
+            checker.error_with_hint(
+                "spec.http.auth",
+                "required",
+                "set the sender's signature or token, or add \"auth: {none: {}}\" if everyone who reaches the port may \
+                 send messages",
+            );
+        }
         let sender = source_auth(checker, "spec.http.auth", spec.auth.as_ref());
+        source.largest_body_bytes = sender.largest_body_bytes;
         let success = sender.success(checker, "spec.http.successStatus", spec.success_status);
         let auth = sender.auth;
         let mut handshakes = handshake::all(checker, spec.handshakes.as_deref().unwrap_or_default(), auth.as_ref());

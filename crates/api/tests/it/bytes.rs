@@ -23,11 +23,11 @@ fn a_broker_source_has_no_default_path() {
 
 #[test]
 fn what_reads_the_body_is_an_error() {
-    let http = "http: {path: /a, idempotencyKeyHeader: id}";
+    let http = "http: {path: /a, auth: {none: {}}, idempotencyKeyHeader: id}";
     for (fields, problem) in [
         (format!("{http}, aggregateIdPath: $.id"), "spec.aggregateIdPath"),
         (format!("{http}, transform: {{expression: $}}"), "spec.transform"),
-        ("http: {path: /a, cloudEvents: true}".to_owned(), "spec.http.cloudEvents"),
+        ("http: {path: /a, auth: {none: {}}, cloudEvents: true}".to_owned(), "spec.http.cloudEvents"),
         ("http: {path: /a, auth: {paddle: {secretFrom: {env: S}}}}".to_owned(), "spec.payloadFormat"),
     ] {
         let problems = format!("{:?}", report(&fields).problems);

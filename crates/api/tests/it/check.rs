@@ -131,30 +131,32 @@ fn sources_that_are_wrong() {
     let kafka = |rest: &str| broker(&format!("kafka: {{bootstrapServers: \"k:9092\", groupId: g, topics: [t]{rest}}}"));
     let nats = |rest: &str| broker(&format!("nats: {{servers: \"n:4222\", stream: s, durable: d{rest}}}"));
     let specs: Vec<String> = vec![
-        case("http: {path: /a}, idempotencyKeyPath: $.id, eventTypePath: $.type"),
+        case("http: {path: /a, auth: {none: {}}}, idempotencyKeyPath: $.id, eventTypePath: $.type"),
         rabbit(""),
         kafka(""),
         nats(""),
         "{}".into(),
-        http_case("http: {path: /a}, nats: {servers: \"n:4222\", stream: s, durable: d}"),
-        "{relayRef: {name: shp}, idempotencyKeyPath: $.id, topic: t, http: {path: /a}}".into(),
-        case("http: {path: /a}"),
-        case("http: {path: /a}, idempotencyKeyPath: $.id, consumption: pull"),
-        http_case("http: {path: /café}"),
-        http_case("consumption: pull, http: {path: /a}"),
-        http_case("consumption: Pull, http: {path: /a}"),
+        http_case("http: {path: /a, auth: {none: {}}}, nats: {servers: \"n:4222\", stream: s, durable: d}"),
+        "{relayRef: {name: shp}, idempotencyKeyPath: $.id, topic: t, http: {path: /a, auth: {none: {}}}}".into(),
+        case("http: {path: /a, auth: {none: {}}}"),
+        case("http: {path: /a, auth: {none: {}}}, idempotencyKeyPath: $.id, consumption: pull"),
+        http_case("http: {path: /café, auth: {none: {}}}"),
+        http_case("consumption: pull, http: {path: /a, auth: {none: {}}}"),
+        http_case("consumption: Pull, http: {path: /a, auth: {none: {}}}"),
         rabbit("").replace("rabbitmq", "topic: \"{{ eventType }}\", rabbitmq"),
         rabbit(", eventTypeFromHeader: true").replace("rabbitmq", "topic: \"{{ eventType }}\", rabbitmq"),
         rabbit("").replace("rabbitmq", "topic: \"{{ topic }}\", rabbitmq"),
         http_case("http: {path: a}"),
         http_case("http: {path: \"/a/../b?c\"}"),
-        case("topic: t, idempotencyKeyPath: \"$..id\", http: {path: /a}"),
-        case("topic: t, idempotencyKeyPath: [$.id, \"$[-1]\", \"$.a['b[-1]'][0]\", \"$.a[*]\"], http: {path: /a}"),
-        case("topic: t, idempotencyKeyPath: [], http: {path: /a}"),
-        case("topic: t, idempotencyKeyPath: 5, http: {path: /a}"),
-        http_case("scheduledAtHeader: x-at, http: {path: /a}"),
-        http_case("scheduledAtPath: $.at, initialDelay: 0s, http: {path: /a}"),
-        http_case("http: {path: /a, eventTypeHeader: authorization, aggregateIdHeader: \"a b\"}"),
+        case("topic: t, idempotencyKeyPath: \"$..id\", http: {path: /a, auth: {none: {}}}"),
+        case(
+            "topic: t, idempotencyKeyPath: [$.id, \"$[-1]\", \"$.a['b[-1]'][0]\", \"$.a[*]\"], http: {path: /a, auth: {none: {}}}",
+        ),
+        case("topic: t, idempotencyKeyPath: [], http: {path: /a, auth: {none: {}}}"),
+        case("topic: t, idempotencyKeyPath: 5, http: {path: /a, auth: {none: {}}}"),
+        http_case("scheduledAtHeader: x-at, http: {path: /a, auth: {none: {}}}"),
+        http_case("scheduledAtPath: $.at, initialDelay: 0s, http: {path: /a, auth: {none: {}}}"),
+        http_case("http: {path: /a, auth: {none: {}}, eventTypeHeader: authorization, aggregateIdHeader: \"a b\"}"),
         http_case(&format!(
             "http: {{path: /a, eventTypeHeader: x-key, auth: {{apiKey: {{keyFrom: {SECRET}, headerName: X-Key}}}}}}"
         )),
@@ -168,10 +170,10 @@ fn sources_that_are_wrong() {
         http_case(&format!(
             "http: {{path: /a, auth: {{hmac: {{secretFrom: {SECRET}, signaturePayloadFormat: TimestampDotBody, algorithm: sha256}}}}}}"
         )),
-        http_case("http: {path: /a, rateLimit: {requestsPerMinute: 0}}"),
-        http_case("http: {path: /a}, transform: {expression: \"(1 +\", timeout: 0ms, onError: fail}"),
+        http_case("http: {path: /a, auth: {none: {}}, rateLimit: {requestsPerMinute: 0}}"),
+        http_case("http: {path: /a, auth: {none: {}}}, transform: {expression: \"(1 +\", timeout: 0ms, onError: fail}"),
         http_case(
-            "http: {path: /a}, filter: {require: [{header: a}, {header: b, equals: x, in: [y]}, {header: c, matches: \"***\"}, {header: d, exists: false}]}",
+            "http: {path: /a, auth: {none: {}}}, filter: {require: [{header: a}, {header: b, equals: x, in: [y]}, {header: c, matches: \"***\"}, {header: d, exists: false}]}",
         ),
         broker("rabbitmq: {queueName: q, url: \"amqp://u:canary@mq/\"}"),
         broker("rabbitmq: {queueName: q, url: \"http://mq/\", username: u, prefetchCount: 70000}"),
@@ -358,11 +360,15 @@ fn broker_settings_that_cannot_work_are_named() {
 #[test]
 fn all_errors_at_once() {
     let text = around(&[
-        ("Source", "a", "{relayRef: {name: shop}, idempotencyKeyPath: $.id, topic: t, http: {path: /x, queueName: q}}"),
+        (
+            "Source",
+            "a",
+            "{relayRef: {name: shop}, idempotencyKeyPath: $.id, topic: t, http: {path: /x, auth: {none: {}}, queueName: q}}",
+        ),
         (
             "Source",
             "b",
-            "{relayRef: {name: shop}, idempotencyKeyPaht: $.id, topic: t, idempotencyKeyPath: $.id, http: {path: /x}}",
+            "{relayRef: {name: shop}, idempotencyKeyPaht: $.id, topic: t, idempotencyKeyPath: $.id, http: {path: /x, auth: {none: {}}}}",
         ),
         ("Destination", "c", "{}"),
         ("Destinaton", "d", "{}"),
@@ -432,9 +438,21 @@ fn a_cluster_has_no_sqlite_no_default_and_no_local_files() {
 #[test]
 fn one_bad_object_leaves_the_others() {
     let text = around(&[
-        ("Source", "good", "{relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a}}"),
-        ("Source", "bad", "{relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: b}}"),
-        ("Source", "twin", "{relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a}}"),
+        (
+            "Source",
+            "good",
+            "{relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}",
+        ),
+        (
+            "Source",
+            "bad",
+            "{relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: b, auth: {none: {}}}}",
+        ),
+        (
+            "Source",
+            "twin",
+            "{relayRef: {name: shop}, consumption: pull, idempotencyKeyPath: $.id, http: {path: /a, auth: {none: {}}}}",
+        ),
     ]);
     let report = report(&text, Target::Local);
     let sources: Vec<&str> = report.relays[0].sources.iter().map(|source| source.name.as_str()).collect();
@@ -502,7 +520,9 @@ fn hostile_texts_are_refused_and_break_nothing() {
     let deep = |open: &str, close: &str, n: usize| format!("{}{}", open.repeat(n), close.repeat(n));
     let source = |field: &str, text: &str| {
         let text = serde_json::to_string(text).unwrap();
-        format!("{{relayRef: {{name: shop}}, topic: t, idempotencyKeyPath: $.id, {field}: {text}, http: {{path: /a}}}}")
+        format!(
+            "{{relayRef: {{name: shop}}, topic: t, idempotencyKeyPath: $.id, {field}: {text}, http: {{path: /a, auth: {{none: {{}}}}}}}}"
+        )
     };
     for (field, text) in [
         ("eventTypeExpression", deep("(", ")", 8_000)),
@@ -551,7 +571,7 @@ fn usual_mistakes_say_what_to_write() {
     };
     let said = problems(&text(
         relay,
-        "{relayRef: shop, topic: order.a, idempotencyKeyPath: id, http: {path: /a}}",
+        "{relayRef: shop, topic: order.a, idempotencyKeyPath: id, http: {path: /a, auth: {none: {}}}}",
         "127.0.0.1:8099",
     ));
     for part in [
@@ -562,8 +582,9 @@ fn usual_mistakes_say_what_to_write() {
         assert!(said.iter().any(|problem| problem.contains(part)), "{part}: {said:#?}");
     }
     let warnings = |topic: &str| {
-        let source =
-            format!("{{relayRef: {{name: shop}}, topic: {topic}, idempotencyKeyPath: $.id, http: {{path: /a}}}}");
+        let source = format!(
+            "{{relayRef: {{name: shop}}, topic: {topic}, idempotencyKeyPath: $.id, http: {{path: /a, auth: {{none: {{}}}}}}}}"
+        );
         let report = report(&text(relay, &source, "http://h/p"), Target::Local);
         assert!(report.problems.is_empty(), "{:?}", report.problems);
         report.warnings.iter().map(ToString::to_string).collect::<Vec<_>>()

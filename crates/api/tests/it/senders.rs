@@ -116,13 +116,25 @@ fn settings_for_the_key_that_contradict_each_other_are_errors() {
     let nats = |more: &str| format!("nats: {{servers: \"nats://a\", stream: s, durable: d, {more}}}");
     let renamed = nats("attributeHeaders: {idempotencyKey: k}");
     for (field, connector, path) in [
-        ("idempotencyKeyFrom: None, idempotencyKeyPath: $.id", "http: {path: /a}", "spec.idempotencyKeyPath"),
-        ("idempotencyKeyFrom: Digest", "http: {path: /a, cloudEvents: true}", "spec.http.cloudEvents"),
-        ("idempotencyKeyFrom: None", "http: {path: /a, keepRefused: true}", "spec.http.keepRefused"),
+        (
+            "idempotencyKeyFrom: None, idempotencyKeyPath: $.id",
+            "http: {path: /a, auth: {none: {}}}",
+            "spec.idempotencyKeyPath",
+        ),
+        (
+            "idempotencyKeyFrom: Digest",
+            "http: {path: /a, auth: {none: {}}, cloudEvents: true}",
+            "spec.http.cloudEvents",
+        ),
+        ("idempotencyKeyFrom: None", "http: {path: /a, auth: {none: {}}, keepRefused: true}", "spec.http.keepRefused"),
         ("idempotencyKeyFrom: None", &nats("idempotencyKeyFallback: Digest"), "spec.nats.idempotencyKeyFallback"),
         ("idempotencyKeyFrom: None", &renamed, "attributeHeaders.idempotencyKey"),
         ("ignoreIdempotencyKeyHeader: true", &renamed, "attributeHeaders.idempotencyKey"),
-        ("ignoreIdempotencyKeyHeader: true", "http: {path: /a, idempotencyKeyHeader: k}", "only to brokers"),
+        (
+            "ignoreIdempotencyKeyHeader: true",
+            "http: {path: /a, auth: {none: {}}, idempotencyKeyHeader: k}",
+            "only to brokers",
+        ),
     ] {
         let problems = report_of(&format!("{field}, {connector}")).problems;
         assert!(matches!(&problems[..], [only] if only.to_string().contains(path)), "{field}: {problems:?}");
@@ -142,7 +154,7 @@ fn a_source_with_a_transform_must_say_whether_it_keeps_refused_webhooks() {
         ("", auth.clone(), true),
         (transform, format!("{auth}, {}", advised[0]), true),
         (transform, format!("{auth}, {}", advised[1]), false),
-        (transform, String::new(), false),
+        (transform, "auth: {none: {}}".to_owned(), false),
     ] {
         let report = report(transform, &http);
         assert_eq!(report.relays[0].sources[0].settings.keeps_refused, keeps, "{transform} {http}");

@@ -71,12 +71,10 @@ fn one_durable_under_two_logins_gets_a_warning_because_their_accounts_may_differ
 }
 
 #[test]
-fn a_source_that_other_machines_can_reach_needs_auth_or_says_that_it_has_none() {
+fn an_http_source_needs_auth_or_says_that_it_has_none() {
     for (address, auth, is_refused) in [
-        ("127.0.0.1", "", false),
-        ("'::1'", "", false),
+        ("127.0.0.1", "", true),
         ("0.0.0.0", "", true),
-        ("10.1.2.3", "", true),
         ("0.0.0.0", ", auth: {none: {}}", false),
         ("0.0.0.0", ", auth: {bearer: {tokenFrom: {env: T}}}", false),
     ] {
@@ -97,14 +95,39 @@ fn body_that_can_be_received_but_not_forwarded_gets_a_warning() {
         ("inbox: {maxBodySize: 25MiB}, outbox: {maxPayloadSize: 32MiB}", false),
         ("", false),
     ] {
-        assert_eq!(warns_of("spec.inbox.maxBodySize", &report(relay, &["http: {path: /a}"])), expected, "{relay}");
+        assert_eq!(
+            warns_of("spec.inbox.maxBodySize", &report(relay, &["http: {path: /a, auth: {none: {}}}"])),
+            expected,
+            "{relay}"
+        );
+    }
+}
+
+#[test]
+fn a_relay_takes_the_largest_body_of_its_known_senders_by_default() {
+    let github = "http: {path: /a, auth: {github: {secretFrom: {env: S}}}}";
+    let meta = "http: {path: /b, auth: {meta: {secretFrom: {env: S}, verifyTokenFrom: {env: T}}}}";
+    let stripe = "http: {path: /c, auth: {stripe: {secretFrom: {env: S}}}}";
+    for (relay, sources, mebibytes) in [
+        ("", &[stripe][..], 1),
+        ("", &[meta], 4),
+        ("", &[github, meta, stripe], 25),
+        ("inbox: {maxBodySize: 2MiB}", &[github], 2),
+        ("inbox: {maxBytesInFlight: 8MiB}", &[github], 8),
+    ] {
+        let report = report(relay, sources);
+        assert!(!warns_of("spec.inbox.maxBodySize", &report));
+        assert_eq!(report.relays[0].inbox.max_body_bytes, mebibytes << 20, "{relay} {sources:?}");
     }
 }
 
 #[test]
 fn max_silence_is_at_least_a_minute() {
-    assert_eq!(report("", &["http: {path: /a}, maxSilence: 59s"]).problems[0].path, "spec.maxSilence");
-    assert!(report("", &["http: {path: /a}, maxSilence: 1m"]).problems.is_empty());
+    assert_eq!(
+        report("", &["http: {path: /a, auth: {none: {}}}, maxSilence: 59s"]).problems[0].path,
+        "spec.maxSilence"
+    );
+    assert!(report("", &["http: {path: /a, auth: {none: {}}}, maxSilence: 1m"]).problems.is_empty());
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn source(kind: &str, block: Value) -> Value {
 }
 
 pub async fn http(stage: &Stage<'_>, database: &Database) -> anyhow::Result<Measured> {
-    let source = source("http", json!({ "path": "/bench" }));
+    let source = source("http", json!({ "path": "/bench", "auth": { "none": {} } }));
     let plan = Plan::new(&Wish { database: database.url.clone(), source: Some(source), ..Wish::default() })?;
     plan.migrate().await?;
     let running = plan.start(stage.options.workers, &Seen::new(0, false), database).await?;

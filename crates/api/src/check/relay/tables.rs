@@ -64,6 +64,7 @@ pub(super) fn inbox(checker: &Checker<'_>, spec: Option<&InboxSpec>) -> Inbox {
     let inbox = Inbox {
         base_path: base_path.trim_end_matches('/').to_owned(),
         max_body_bytes: spec.max_body_size.map_or(1 << 20, |size| size.0),
+        has_max_body_bytes: spec.max_body_size.is_some(),
         body_timeout: duration(spec.body_timeout, SECOND * 30),
         max_bytes_in_flight: spec.max_bytes_in_flight.map_or(64 << 20, |size| size.0),
         has_max_bytes_in_flight: spec.max_bytes_in_flight.is_some(),

@@ -60,7 +60,8 @@ pub struct InboxSpec {
     /// Path prefix of all http sources. Default /inbox.
     #[schemars(length(min = 1, max = 255), regex(pattern = "^/"))]
     pub base_path: Option<String>,
-    /// Largest request body. Default 1MiB.
+    /// Largest request body. Default 1MiB. If a Source has auth.github, 25MiB, and with auth.meta 4MiB, as far as the
+    /// memory limit allows.
     #[schemars(extend("pattern" = POSITIVE_SIZE_PATTERN))]
     pub max_body_size: Option<SizeText>,
     /// Longest time to receive a request body. Default 30s.
