@@ -30,8 +30,12 @@ const (
 
 var (
 	// A secret name (1) with its closing quote and bracket (2) and its separator (3), or what may follow the scheme of a URL.
-	nameOrURL = regexp.MustCompile(`(?i)(authorization|(?:api|private)[-_.]?key|cookie|token|secret|pass(?:word|wd|phrase)|pwd|credentials?)` +
+	nameOrURL = regexp.MustCompile(`(?i)(authorization|cookie|token|secret|pass(?:word|wd|phrase)|pwd|credentials?|` +
+		`(?:api|private|access|account|functions|sas|secret|subscription)[-_.]?key|(?:access|amz)[-_.]?signature|sig(?:nature)?)` +
 		`((?:\\*["'])?\]?)[ \t]*([=:][=:>]*[ \t]*)|[=:]/+`)
+	// These names are secret only directly before "=", since errors also say "invalid signature: too old".
+	onlyBeforeEquals = regexp.MustCompile(`^(?i:sig|signature)$`)
+
 	secretParameter = regexp.MustCompile(`^[?&](?i:password|pwd|secret|token)$`)
 	openingQuote    = regexp.MustCompile(`^\\{0,7}["']`)
 	restOfLine      = regexp.MustCompile(`^[^\n\r]*`)
@@ -117,7 +121,10 @@ func withoutNamedSecrets(text string) string {
 		}
 		start, nameEnd, separator, behind := match[0], match[5], match[6], match[1]
 		next = behind
-		if separator >= 0 {
+		if separator >= 0 && text[match[3]] != '=' && onlyBeforeEquals.MatchString(text[start:match[3]]) {
+			// The word may be the scheme of a URL.
+			next = match[3]
+		} else if separator >= 0 {
 			if next = valueEnd(text, separator, behind); next == behind {
 				continue
 			}

@@ -29,8 +29,16 @@ internal static partial class Redaction
     /// <summary>Reads up to the next at sign, unless that is far away or behind another URL.</summary>
     private const string UpToAt = $"(?> ((?! (?=://) {AfterUrlScheme}) [^@]){{0,199}} ) (?=@)";
 
+    private const string SecretName = """
+        (   authorization|cookie|token|secret|pass(word|wd|phrase)|pwd|credentials?
+          | (api|private|access|account|functions|sas|secret|subscription)[-_.]?key
+            # Other signatures count only directly before an equals sign, since errors also say "invalid signature: too old".
+          | (access|amz)[-_.]?signature | sig(nature)?(?==)
+        )
+        """;
+
     private const string NamedSecret = $$"""
-        (?<name> (authorization|(api|private)[-_.]?key|cookie|token|secret|pass(word|wd|phrase)|pwd|credentials?) (\\*["'])? \]? )
+        (?<name> {{SecretName}} (\\*["'])? \]? )
         (?<blanks> {{Blank}}* ) (?> (=|(?<colon>:)) [=:>]* {{Blank}}* )
         (   (?<quote>["']) (?> (\\. | (?!\k<quote>) [^\\])* ) \k<quote>
             # In an escaped string, a quote inside has more backslashes than the opening one.

@@ -21,7 +21,7 @@ const CAUSES_MAX: usize = 5;
 
 /// Secret names as their parts; the parts may be joined by nothing, `-`, `_` or `.`, and any word may stand in front, which
 /// covers `x-api-key`, `proxy-authorization`, `set-cookie`, `access_token`, `client_secret` and the like.
-const NAMES: [&[&str]; 12] = [
+const NAMES: [&[&str]; 20] = [
     &["authorization"],
     &["api", "key"],
     &["cookie"],
@@ -34,7 +34,17 @@ const NAMES: [&[&str]; 12] = [
     &["credentials"],
     &["passphrase"],
     &["private", "key"],
+    &["access", "key"],
+    &["account", "key"],
+    &["functions", "key"],
+    &["sas", "key"],
+    &["secret", "key"],
+    &["subscription", "key"],
+    &["access", "signature"],
+    &["amz", "signature"],
 ];
+/// These names are secret only directly before `=`, since errors also say `invalid signature: too old`.
+const NAMES_BEFORE_EQUALS: [&[&str]; 2] = [&["sig"], &["signature"]];
 /// Parameters of a URL whose value becomes `***`.
 const PARAMETERS: [&str; 4] = ["password", "pwd", "secret", "token"];
 const SCHEMES: [&str; 5] = ["basic", "bearer", "digest", "negotiate", "token"];
@@ -229,7 +239,8 @@ fn secret_name(bytes: &[u8], floor: usize, separator: usize) -> Option<Name> {
             letters -= 1;
         }
     }
-    let start = NAMES.iter().find_map(|parts| ends_with_parts(&bytes[floor..letters], parts))? + floor;
+    let further: &[&[&str]] = if letters == separator && bytes[separator] == b'=' { &NAMES_BEFORE_EQUALS } else { &[] };
+    let start = NAMES.iter().chain(further).find_map(|parts| ends_with_parts(&bytes[floor..letters], parts))? + floor;
     Some(Name { start, end })
 }
 

@@ -11,7 +11,11 @@ const MAX_RUN = 200;
 
 const joined = (flags: string, ...parts: RegExp[]): RegExp => new RegExp(parts.map(({ source }) => source).join(""), flags);
 
-const SECRET_NAME = /(?:authorization|api[-_.]?key|cookie|token|secret|password|pwd|passwd|credentials?|passphrase|private[-_.]?key)/;
+const KEY = /(?:api|private|access|account|functions|sas|secret|subscription)[-_.]?key/;
+/** Other signatures count only directly before `=`, since errors also say `invalid signature: too old`. */
+const SIGNATURE = /(?:access|amz)[-_.]?signature|sig(?:nature)?(?==)/;
+const WORDS = /authorization|cookie|token|secret|password|pwd|passwd|credentials?|passphrase/;
+const SECRET_NAME = new RegExp(`(?:${KEY.source}|${SIGNATURE.source}|${WORDS.source})`);
 /** Looks back at a URL's scheme and the character after it. One letter is a drive. */
 const AFTER_URL_SCHEME = /(?<=[a-z\d+.-]{2}.)(?<=[a-z][\d+.-]{0,31}.)/;
 /** A secret name with its closing quote or bracket and its separator, such as `=>`, or else the start of a URL. */
