@@ -70,13 +70,16 @@ jobs:
         with: {node-version: "26"}
       - uses: actions/setup-java@v5
         with: {distribution: temurin, java-version: "25"}
+      - uses: actions/setup-dotnet@v5
+        with: {dotnet-version: "11.0.x"}
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - name: Install what the container lacks
         run: |
           rustup component add clippy rustfmt
           apt-get update
-          apt-get install -y --no-install-recommends unzip
+          # .NET does not start without ICU.
+          apt-get install -y --no-install-recommends libicu72 unzip
           # The action for Python has no builds for Debian.
           micromamba create --quiet --yes --prefix /opt/python --override-channels --channel conda-forge "python=$(cat .python-version)" pip
           # Its other programs, such as openssl and sqlite3, must not hide those of Debian.

@@ -155,6 +155,8 @@ jobs:
       - uses: actions/setup-java@v5
         with: {distribution: temurin, java-version: "25"}
       - run: .github/workflows/install-maven
+      - uses: actions/setup-dotnet@v5
+        with: {dotnet-version: "11.0.x"}
       - uses: mamba-org/setup-micromamba@v2
         with: {init-shell: none}
       - uses: actions/download-artifact@v7
