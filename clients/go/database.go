@@ -43,6 +43,8 @@ type database interface {
 	connect(ctx context.Context) (any, error)
 	// closeIdle closes the pool's idle connections, at least those that don't respond within the limit.
 	closeIdle(limit time.Duration)
+	// origin returns the application's pool, as a value that can be compared.
+	origin() any
 }
 
 type transaction interface {

@@ -84,9 +84,11 @@ func Publish(ctx context.Context, tx Execer, message OutboxMessage) (string, err
 	if hasBytes && message.Tombstone || message.Payload != nil && (hasBytes || message.Tombstone) {
 		return "", errors.New("queuebox: Payload: set only one of Payload, PayloadBytes with ContentType, and Tombstone")
 	}
-	payload, err := json.Marshal(message.Payload)
-	if err != nil {
-		return "", fmt.Errorf("queuebox: Payload: %w", err)
+	payload := []byte("null")
+	if !hasBytes && !message.Tombstone {
+		if payload, err = marshalPayload(message.Payload); err != nil {
+			return "", fmt.Errorf("queuebox: Payload: %w", err)
+		}
 	}
 	// An application may only insert, so it cannot ask the database for the id.
 	id := cmp.Or(message.ID, newID())

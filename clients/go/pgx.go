@@ -67,7 +67,7 @@ func NewPgxWorker[Tx pgxTx[Tag, Rows], Tag pgxTag, Rows pgxRows, Stat interface{
 
 // Run is InboxWorker.Run for a handler that takes a pgx.Tx.
 func (w *PgxWorker[Tx]) Run(ctx context.Context, handler func(ctx context.Context, message Message, tx Tx) error) error {
-	w.worker.run(ctx, w.adapt(handler), nil)
+	w.worker.withoutRival(handler, func() { w.worker.run(ctx, w.adapt(handler), nil) })
 	return nil
 }
 

@@ -77,8 +77,9 @@ func newWorker(db database, connections int, options Options) (*InboxWorker, err
 type anyHandler func(ctx context.Context, message Message, tx transaction) error
 
 // Run handles messages until ctx ends and the running attempts have ended, at the latest after ShutdownGrace. It then returns nil.
+// It panics if another handler is running for the same source and pool.
 func (w *InboxWorker) Run(ctx context.Context, handler Handler) error {
-	w.run(ctx, handler.adapt, nil)
+	w.withoutRival(handler, func() { w.run(ctx, handler.adapt, nil) })
 	return nil
 }
 
