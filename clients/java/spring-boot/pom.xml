@@ -24,7 +24,12 @@
       <version>1.18.1</version>
       <scope>provided</scope>
     </dependency>
-    <!-- The compiler warns without the annotations of Health. -->
+    <dependency>
+      <groupId>tools.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>3.1.9</version>
+      <scope>provided</scope>
+    </dependency>
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-annotations</artifactId>

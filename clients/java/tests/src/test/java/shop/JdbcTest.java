@@ -31,6 +31,26 @@ class JdbcTest {
     @TempDir
     Path directory;
 
+    @Test
+    void sourceHasOneHandlerWhichAnyNumberOfWorkersMayRun() throws Exception {
+        try (var pool = Databases.create("sqlite", directory); var other = InboxWorker.builder(pool, "orders").build(IGNORE)) {
+            try (var first = InboxWorker.builder(pool, "orders").build(shipWith("post"));
+                    var second = InboxWorker.builder(pool, "orders").build(shipWith("courier"));
+                    var refunds = InboxWorker.builder(pool, "refunds").build(IGNORE)) {
+                first.start();
+                second.start();
+                refunds.start();
+                String refusal = assertThrows(IllegalStateException.class, other::start).getMessage();
+                assertTrue(refusal.startsWith("source orders has two handlers"), refusal);
+            }
+            other.start();
+        }
+    }
+
+    private static InboxHandler shipWith(String carrier) {
+        return (message, tx) -> assertEquals(carrier, message.eventType());
+    }
+
     @ParameterizedTest
     @ValueSource(strings = {"postgresql", "mysql", "sqlite"})
     void everyFieldIsPublishedWithTheTransactionOrNotAtAll(String kind) throws Exception {

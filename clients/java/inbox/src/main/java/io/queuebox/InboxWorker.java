@@ -26,7 +26,10 @@ public final class InboxWorker implements AutoCloseable {
         return new Builder(dataSource, source);
     }
 
-    /** Handles messages in threads of its own, and keeps the JVM running until the worker is stopped. */
+    /**
+     * Handles messages in threads of its own, and keeps the JVM running until the worker is stopped. It fails if another handler is
+     * running for the same source and pool.
+     */
     public synchronized void start() {
         if (!stopped.isDone()) {
             throw new IllegalStateException("the worker is already running");
@@ -39,6 +42,8 @@ public final class InboxWorker implements AutoCloseable {
         } catch (SQLException | RuntimeException error) {
             started.readError = "cannot read the inbox: " + inbox.failures.describe(error);
         }
+        var running = new RunningWorker(inbox.options.dataSource(), inbox.options.schema(), inbox.options.source(), handler.getClass());
+        running.enter();
         var ended = new CompletableFuture<Void>();
         var thread = new Thread(() -> {
             try {
@@ -46,6 +51,7 @@ public final class InboxWorker implements AutoCloseable {
             } catch (InterruptedException error) {
                 inbox.failures.log(Level.WARNING, "the worker was interrupted, and has stopped", null, null);
             } finally {
+                running.leave();
                 ended.complete(null);
             }
         }, "queuebox-" + inbox.options.source());
