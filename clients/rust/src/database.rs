@@ -48,6 +48,12 @@ pub trait InboxDatabase: Send + Sync + 'static {
     /// How many transactions can run at a time, with one connection left for the worker.
     fn max_concurrency(&self) -> usize;
 
+    /// Returns a number that only the clones of this pool share, such as an address. A worker then refuses to run next to one
+    /// with another handler for its source. The default notices no such worker.
+    fn pool_id(&self) -> Option<usize> {
+        None
+    }
+
     /// Runs statements in a transaction of their own and returns the rows of the last one. All columns are text or integers.
     fn claim(&self, statements: Vec<Statement>) -> impl Future<Output = Result<Vec<ClaimedMessage>, BoxError>> + Send;
 

@@ -8,6 +8,7 @@ mod conflicts;
 mod connections;
 mod database;
 mod error;
+mod finite;
 mod handler;
 mod health;
 mod message;
@@ -15,6 +16,7 @@ mod naming;
 mod outbox;
 mod pace;
 mod redact;
+mod rivals;
 mod sessions;
 #[cfg(any(feature = "sqlx-postgres", feature = "sqlx-mysql", feature = "sqlx-sqlite"))]
 mod silence;

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use crate::{
     Dialect, PublishError,
     database::{OutboxConnection, Statement, Value},
+    finite,
 };
 
 /// The `content_type` of a tombstone.
@@ -123,7 +124,7 @@ impl<P: Serialize> OutboxMessage<P> {
         // A column, its type on PostgreSQL, and its value.
         let columns = [
             ("topic", "text", Some(Value::Text(self.topic))),
-            ("payload", "jsonb", Some(json(serde_json::to_string(&self.payload))?)),
+            ("payload", "jsonb", Some(json(finite::to_json(&self.payload))?)),
             ("key", "text", self.key.map(Value::Text)),
             ("headers", "jsonb", headers),
             ("scheduled_at", "timestamptz", self.scheduled_at.map(|time| Value::Text(dialect.time(time)))),
@@ -182,7 +183,8 @@ fn hex(bytes: &[u8]) -> String {
 /// ```
 ///
 /// # Errors
-/// When the topic is empty, the schema is invalid, the payload cannot be written as JSON, or the database refuses the message.
+/// When the topic is empty, the schema is invalid, the payload cannot be written as JSON, as with NaN in it, or the database
+/// refuses the message.
 pub async fn publish<C, P>(connection: &mut C, message: OutboxMessage<P>) -> Result<String, PublishError>
 where
     C: OutboxConnection + ?Sized,

@@ -169,6 +169,10 @@ macro_rules! database {
                 if Self::HAS_ONE_WRITER { 1 } else { self.options().get_max_connections().saturating_sub(1) as usize }
             }
 
+            fn pool_id(&self) -> Option<usize> {
+                Some(std::ptr::from_ref(self.options()).addr())
+            }
+
             async fn claim(&self, statements: Vec<Statement>) -> Result<Vec<ClaimedMessage>, BoxError> {
                 let mut rows = Vec::new();
                 if statements.len() > 1 {

@@ -1,4 +1,5 @@
 use std::{
+    any::TypeId,
     collections::hash_map::RandomState,
     future::Future,
     hash::{BuildHasher, Hasher},
@@ -26,6 +27,7 @@ use crate::{
     naming::Namings,
     pace::EmptyClaim,
     redact::redact_error,
+    rivals::Running,
     statements::{Change, mysql_naming},
 };
 
@@ -223,13 +225,15 @@ impl<D: InboxDatabase> InboxWorker<D> {
     /// in work wait for the end of their lease.
     ///
     /// # Errors
-    /// When an option is invalid. Nothing else ends it: errors of the database are logged, and tried again.
+    /// When an option is invalid, or another handler is running for the same source and pool. Nothing else ends it: errors of
+    /// the database are logged, and tried again.
     pub async fn run<H, F>(self, handler: H, stop: impl Future) -> Result<(), InvalidOption>
     where
         H: Fn(Message, Tx<D::Transaction>) -> F + Send + Sync + 'static,
         F: Future<Output = HandlerResult> + Send + 'static,
     {
         let worker = self.prepare()?;
+        let _running = Running::enter(&worker, TypeId::of::<H>())?;
         let (stopped, is_stopped) = watch::channel(false);
         let mut work = pin!(worker.work(Arc::new(handler), is_stopped, Until::Stopped));
         select! {

@@ -1,9 +1,9 @@
 //! What a handler may return, and what its log lines say.
 
-use std::{fs, sync::Arc};
+use std::{fs, future::ready, sync::Arc};
 
 use anyhow::Context;
-use queuebox_inbox::{DeadLetter, Message, PgTx, box_errors};
+use queuebox_inbox::{DeadLetter, HandlerResult, InboxWorker, Message, PgTx, box_errors};
 use tracing::Level;
 
 use crate::database::postgresql;
@@ -54,4 +54,23 @@ async fn a_handlers_log_lines_name_its_message() {
     let lines = fs::read_to_string(log.path()).unwrap();
     let line = lines.lines().find(|line| line.contains("stock is low for k1")).unwrap();
     assert!(line.contains(&format!(r#"message{{source="orders" id="{id}"}}"#)), "{line}");
+}
+
+async fn refund(_: Message, _: PgTx) -> HandlerResult {
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_source_has_one_handler_which_any_number_of_workers_may_run() {
+    let database = postgresql().await;
+    let meanwhile = async {
+        database.worker().run(box_errors(ship), ready(())).await.unwrap();
+        InboxWorker::new(database.pool.clone(), "refunds").run(refund, ready(())).await.unwrap();
+        let refusal = database.worker().run(refund, ready(())).await.unwrap_err().to_string();
+        assert!(refusal.starts_with("source orders has two handlers"), "{refusal}");
+    };
+
+    database.worker().run(box_errors(ship), meanwhile).await.unwrap();
+
+    database.worker().run(refund, ready(())).await.unwrap();
 }

@@ -8,6 +8,7 @@ mod endings;
 mod every_database;
 mod handlers;
 mod package;
+mod payloads;
 mod pooler;
 mod postgresql;
 mod test_tables;
