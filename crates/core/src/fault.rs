@@ -96,6 +96,9 @@ pub struct Fault {
     /// The queue, stream or partition of the message can store nothing now, while others may work. The message is tried
     /// again later and never becomes a dead letter for it. No attempt is counted, except for its very first one.
     pub is_outage: bool,
+    /// The response is that of a gateway, a login or a limit, or says that the URL of all messages doesn't exist. Any
+    /// message would probably get it.
+    pub describes_destination: bool,
     /// The request or its response was too large, so one with fewer messages may succeed.
     pub is_too_large: bool,
     /// The part of the broker that has the outage, as [`crate::ports::Destination::part_of`] names it.
@@ -116,6 +119,7 @@ impl Fault {
             retry_after: None,
             signal: Signal::None,
             is_outage: false,
+            describes_destination: false,
             is_too_large: false,
             part: None,
         };
@@ -216,6 +220,28 @@ impl Fault {
     #[must_use]
     pub fn with_signal(self, signal: Signal) -> Self {
         Self { signal, ..self }
+    }
+
+    /// The same fault with what an HTTP status other than 2xx says about the receiver. `is_url_fixed` says that the URL
+    /// has no placeholders.
+    #[must_use]
+    pub fn judged_by_status(self, status: u16, is_url_fixed: bool) -> Self {
+        // 520 to 530 are the statuses of Cloudflare's gateway.
+        let is_of_gateway = matches!(status, 408 | 502..=504 | 520..=530);
+        let is_of_login = matches!(status, 401 | 403 | 407 | 511);
+        let is_of_limit = matches!(status, 402 | 429 | 509);
+        let describes_destination = is_of_gateway || is_of_login || is_of_limit || (status == 404 && is_url_fixed);
+        Self { signal: Signal::of_status(status), describes_destination, ..self }
+    }
+
+    /// Whether the receiver has responded, instead of staying silent or losing the connection.
+    pub fn is_response(&self) -> bool {
+        self.status.is_some() || matches!(self.signal, Signal::Rejected(_))
+    }
+
+    /// Whether the whole receiver may be down. A part of a broker that has an outage says nothing about the others.
+    pub fn may_concern_all_messages(&self) -> bool {
+        (self.trips_breaker() || self.describes_destination) && !self.is_outage
     }
 
     /// Whether a single fault of this kind suggests that the receiver is in trouble.

@@ -1,6 +1,5 @@
 //! What applications and ORMs write for a value that nobody set: NULL, 0, `null` and `[]`.
 
-use queuebox_testkit::Answer;
 use serde_json::json;
 
 use crate::support::{Kind, OutboxRow, PATIENCE, World, on_postgres, text};
@@ -33,12 +32,6 @@ async fn only_rows_without_a_message_are_dead(kind: Kind) {
         assert!(text(&dead, "last_error").contains(reason), "{dead:#}");
     }
     assert_eq!(worker.get("/admin/outbox").await.json()["items"].as_array().map(Vec::len), Some(22));
-
-    world.receiver.answer_always(Answer::status(503));
-    let id = world.db.insert(row(5).max_attempts(0)).await;
-    let dead = world.db.wait_outbox(&id, "dead").await;
-    let error = text(&dead, "last_error");
-    assert!(error.starts_with("attempts: max_attempts of this message is 0") && error.contains("503"), "{error}");
     world.finish().await;
 }
 

@@ -1,5 +1,7 @@
 //! Section E: sending over HTTP.
 
+mod attempts;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use queuebox_testkit::{Answer, Recorder};

@@ -28,13 +28,6 @@ pub fn outcome_of(
         // A row without any attempt would look like a scheduled one, which later messages of its key overtake.
         _ if is_outage => Outcome::Retry { delay_us: delay_us(), error: redact(fault.whole()) },
         Class::Refused => dead(DeadCode::Refused, fault.whole()),
-        _ if max_attempts <= 0 => {
-            let hint = "which allows no retry: write NULL to use outbox.maxAttempts";
-            dead(
-                DeadCode::Attempts,
-                &format!("max_attempts of this message is {max_attempts}, {hint}. {}", fault.whole()),
-            )
-        }
         _ if attempt.saturating_add(1) >= max_attempts => dead(DeadCode::Attempts, fault.whole()),
         _ => Outcome::Retry { delay_us: delay_us(), error: redact(fault.whole()) },
     }

@@ -75,7 +75,7 @@ impl<F: Fn(&[Delivery]) -> u16 + Send + Sync + 'static> Destination for Receiver
             Ok(())
         } else {
             let retry_after = (status == COME_BACK_LATER).then_some(2 * SECOND);
-            Err(Fault { retry_after, signal: Signal::of_status(status), is_too_large: status == 413, ..fault })
+            Err(Fault { retry_after, is_too_large: status == 413, ..fault.judged_by_status(status, true) })
         }
     }
 

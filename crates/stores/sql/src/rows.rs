@@ -100,13 +100,18 @@ impl Content {
             attributes: self.attributes,
             trace_parent: self.trace_parent,
             attempt: found.version.attempt,
-            max_attempts,
+            max_attempts: own_limit(max_attempts),
             crashes: found.crashes,
             scheduled_at: found.version.scheduled_at,
             due_in_us: found.due_in_us,
             created_at_us,
         }
     }
+}
+
+/// Reads the column `max_attempts`. ORMs write 0 for a field that is not set.
+fn own_limit(max_attempts: Option<i32>) -> Option<i32> {
+    max_attempts.filter(|limit| *limit > 0)
 }
 
 /// A text of a message, which the statement may have cut.
@@ -191,7 +196,7 @@ pub fn history_row<C: Cells>(cells: &mut C) -> Result<HistoryRow, C::Error> {
         ),
     })?;
     let (topic, key, destination, parent_id) = (cells.text()?, cells.text()?, cells.text()?, cells.optional_id()?);
-    let (sequence, max_attempts) = (cells.bigint()?, cells.int()?);
+    let (sequence, max_attempts) = (cells.bigint()?, own_limit(cells.int()?));
     let (source, idempotency_key, event_type) = (cells.text()?, cells.text()?, cells.text()?);
     let consumption = cells.text()?.as_deref().map(consumption);
     let (attempt, crashes, last_error) = (cells.int()?, cells.int()?, cells.text()?);

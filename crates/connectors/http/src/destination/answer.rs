@@ -79,6 +79,8 @@ pub(super) struct Rule<'a> {
     pub(super) permanent: &'a [StatusRule],
     /// `None` for a secret. A redirect could repeat it in a form that is not recognized, so its target is not shown.
     pub(super) url: Option<&'a Url>,
+    /// The URL has no placeholders.
+    pub(super) is_url_fixed: bool,
     /// Values that must not appear in the text.
     pub(super) secrets: Vec<&'a str>,
     /// Bytes of the body to show.
@@ -110,10 +112,13 @@ impl Rule<'_> {
             detail.push_str(": ");
             detail.push_str(&body);
         }
-        let (signal, is_too_large) = (Signal::of_status(status.as_u16()), status == StatusCode::PAYLOAD_TOO_LARGE);
+        let is_too_large = status == StatusCode::PAYLOAD_TOO_LARGE;
         if self.permanent.iter().any(|rule| rule.covers(status)) {
             // The manifest blames the message for this status, however many messages get it.
-            let signal = if matches!(signal, Signal::Rejected(_)) { Signal::None } else { signal };
+            let signal = match Signal::of_status(status.as_u16()) {
+                Signal::Rejected(_) => Signal::None,
+                other => other,
+            };
             return Fault { is_too_large, signal, ..Fault::new(Class::Refused, code, detail).summarized(summary) };
         }
         let throttled = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
@@ -122,7 +127,7 @@ impl Rule<'_> {
         if throttled {
             fault.retry_after = requested_pause(&head.headers);
         }
-        Fault { is_too_large, signal, ..fault }
+        Fault { is_too_large, ..fault.judged_by_status(status.as_u16(), self.is_url_fixed) }
     }
 
     /// Target of a redirect, without user information, query and fragment, since these may contain secrets.

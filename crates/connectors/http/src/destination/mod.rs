@@ -300,6 +300,7 @@ impl HttpDestination {
         answer::Rule {
             permanent: &self.permanent,
             url: (!endpoint.is_secret).then_some(&endpoint.url),
+            is_url_fixed: endpoint.template.is_none(),
             secrets: secrets.iter().map(AsRef::as_ref).collect(),
             body_bytes_max: self.error_body_bytes_max,
         }

@@ -36,7 +36,7 @@ impl Dispatcher {
             Err(Failure::Dead(DeadCode::Condition, _)) => &Fault::refused(FaultCode::Condition, ""),
             Err(_) => return,
         };
-        if let Some(first) = messages().next().filter(|_| fault.trips_breaker() && !fault.is_outage) {
+        if let Some(first) = messages().next().filter(|_| fault.may_concern_all_messages()) {
             attempts.destinations[to].receiver.failed(&first.row, first.is_new(), now);
         }
         for message in messages() {

@@ -40,7 +40,7 @@ struct Way {
 }
 
 fn status(status: u16) -> Fault {
-    Fault::transient(FaultCode::Http(status), "no").with_signal(Signal::of_status(status))
+    Fault::transient(FaultCode::Http(status), "no").judged_by_status(status, true)
 }
 
 #[async_trait]

@@ -216,7 +216,7 @@ impl Destination for Receiver {
         let response = |class, status| {
             Fault::new(class, FaultCode::Http(status), format!("HTTP {status}: no such sku"))
                 .summarized(format!("HTTP {status}"))
-                .with_signal(Signal::of_status(status))
+                .judged_by_status(status, true)
         };
         match self.trouble() {
             Trouble::Poison | Trouble::PoisonWithoutKey if has_first => Err(response(Class::Transient, 500)),

@@ -22,7 +22,7 @@ pub const HANG: Reply = (Duration::MAX, Ok(()));
 
 pub fn status(status: u16) -> Reply {
     let fault = Fault::new(Class::Transient, FaultCode::Http(status), format!("status {status}"));
-    let fault = fault.with_signal(Signal::of_status(status));
+    let fault = fault.judged_by_status(status, true);
     (QUICK, Err(if status == 429 { fault.after(SECOND) } else { fault }))
 }
 

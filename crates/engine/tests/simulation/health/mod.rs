@@ -99,7 +99,7 @@ impl Destination for Receiver {
             }
         };
         self.failures.fetch_add(1, Ordering::SeqCst);
-        Err(Fault::transient("status", "refused").with_signal(Signal::of_status(status)))
+        Err(Fault::transient("status", "refused").judged_by_status(status, true))
     }
 
     async fn publish_batch(&self, deliveries: Vec<Delivery>) -> Result<(), Fault> {

@@ -9,13 +9,14 @@
 //! ```
 //!
 //! Each [`scope`] has a [`breaker`] for outages and a [`limiter`] for overload, and [`results`] decides which scopes learn
-//! from a response. [`outage`] tells an outage from bad messages, and [`crowd`] keeps the many endpoints of one tenant from
-//! taking all turns. A cohort [asks](Flow::ask), gets a [permit](permits) in its turn, and [returns](Flow::finish) it with
-//! the response.
+//! from a response. [`outage`] and [`acceptance`] tell an outage from bad messages, and [`crowd`] keeps the many endpoints
+//! of one tenant from taking all turns. A cohort [asks](Flow::ask), gets a [permit](permits) in its turn, and
+//! [returns](Flow::finish) it with the response.
 //!
 //! Flow control only chooses among the fronts of key queues, so it cannot change the order of a key. The generated
 //! receivers in `tests/simulation/flow/generated` judge its rules. Run them before you add one.
 
+mod acceptance;
 mod breaker;
 mod crowd;
 mod group;
@@ -36,6 +37,7 @@ use rand::{SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
 use self::{
+    acceptance::Acceptance,
     breaker::Breaker,
     group::{Group, Record},
     scope::Scope,
@@ -43,6 +45,7 @@ use self::{
 pub use self::{
     group::{GroupName, GroupView, Kind},
     limiter::Cycle,
+    outage::AttemptLimit,
     permits::{Access, Permit},
     report::{DestinationState, FlowState, GroupState, SharedLimit, Slowdown},
     results::{Outage, Response, is_refusal},
@@ -127,6 +130,7 @@ pub struct Flow {
     /// Permits of the [`crowd`].
     crowd_in_flight: usize,
     run: results::FailureRun,
+    acceptance: Acceptance,
     consensus: Consensus,
     elsewhere: CountsElsewhere,
     /// Since when the consensus has been an outage, without a success here.
@@ -167,6 +171,7 @@ impl Flow {
             reserved: 0,
             crowd_in_flight: 0,
             run: Default::default(),
+            acceptance: Acceptance::InDoubt(now),
             consensus: Consensus::default(),
             elsewhere: CountsElsewhere { sums: CountsByScope::new(), cycle: Cycle::new(now, Duration::ZERO) },
             down_since: None,

@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use queuebox_core::Signal;
+use queuebox_core::Fault;
 use tokio::time::Instant;
 
-use super::{Cohort, Flow, Grouping, breaker::Breaker, is_refusal, results::QUICK_FAILURE};
+use super::{Cohort, Flow, Grouping, acceptance::Acceptance, breaker::Breaker, is_refusal, results::QUICK_FAILURE};
 use crate::outbox::evidence::consensus::Consensus;
 
 /// The messages of a sample, for all workers and groups together. If the receiver accepts a tenth of the backlog, they all
@@ -18,6 +18,14 @@ const SAMPLE: f64 = 48.0;
 /// Once a backlog is known to have bad messages, this many more may fail. So all of a thousand get their first attempts,
 /// even with a worker that has more than its share of them.
 const EXCUSED_FAILURES: f64 = 1_280.0;
+
+/// The failed attempts after which a message becomes a dead letter.
+#[derive(Clone, Copy)]
+pub struct AttemptLimit {
+    pub attempts: i32,
+    /// The row or its endpoint sets it, instead of the Relay.
+    pub is_own: bool,
+}
 
 impl Flow {
     /// The first open breaker of the destination, a group and its backlog.
@@ -34,15 +42,32 @@ impl Flow {
     }
 
     /// Whether a failure is part of an outage or due to a rate limit, and so uses no attempt.
-    ///
+    pub fn spares_attempts(&self, group: usize, fault: &Fault, limit: AttemptLimit, now: Instant) -> bool {
+        let is_throttled = is_refusal(fault.signal) && self.is_throttling(group);
+        let counts_always = limit.is_own && fault.is_response() && !fault.describes_destination;
+        let is_in_outage = !counts_always && self.breaker_excuses(group, limit.attempts, now);
+        // A message that allows only one attempt must not be repeated.
+        limit.attempts > 1 && (self.blames_destination(fault) || is_throttled || is_in_outage)
+    }
+
+    /// Whether a response describes the destination, and no other message has been accepted to refute that. Each endpoint
+    /// is a receiver of its own, and is disabled instead.
+    pub(super) fn blames_destination(&self, fault: &Fault) -> bool {
+        let accepts_nothing = self.acceptance.is_in_doubt() || self.down_since.is_some();
+        fault.describes_destination && accepts_nothing && self.grouping != Grouping::Separate
+    }
+
     /// While the destination accepts nothing, an outage may last for any time. A group that fails while others succeed may
     /// only have bad messages, which must become dead letters.
-    pub fn spares_attempts(&self, group: usize, signal: Signal, max_attempts: i32, now: Instant) -> bool {
+    fn breaker_excuses(&self, group: usize, max_attempts: i32, now: Instant) -> bool {
         let is_short = |lasted: Duration| lasted < self.config.settings.schedule.total(max_attempts);
         let is_total = |lasted: Duration| self.history.has_only_failed_for(lasted, now);
-        let is_outage = self.outage_of(group, now).is_some_and(|lasted| is_total(lasted) || is_short(lasted));
-        // A message that allows only one attempt must not be repeated.
-        max_attempts > 1 && (is_outage || (is_refusal(signal) && self.is_throttling(group)))
+        self.outage_of(group, now).is_some_and(|lasted| is_total(lasted) || is_short(lasted))
+    }
+
+    /// Takes note of new lanes. It is unknown whether the destination has accepted anything since their messages failed.
+    pub fn lanes_gained(&mut self, now: Instant) {
+        self.acceptance.cast_doubt(now);
     }
 
     pub fn set_consensus(&mut self, new: Consensus, now: Instant) {
@@ -52,6 +77,7 @@ impl Flow {
         }
         if old.successes != new.successes && self.is_up() {
             self.history.end_streak();
+            self.acceptance = Acceptance::Proven;
         }
         if new.is_down {
             self.down_since.get_or_insert(now);

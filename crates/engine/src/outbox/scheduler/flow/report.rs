@@ -214,7 +214,7 @@ impl History {
         if fault.class != Class::NotConnected {
             let (failures, since) = self.failing.unwrap_or((0, now));
             self.failing = Some((failures.saturating_add(1), since));
-            let counts = fault.trips_breaker() && !fault.is_outage;
+            let counts = fault.may_concern_all_messages();
             self.receiver_failures = if counts { self.receiver_failures.saturating_add(1) } else { 0 };
         }
     }
@@ -296,7 +296,13 @@ impl Flow {
         if let Some(breaker) = self.outage_of(group, now).and(self.config.settings.breaker) {
             schedule.max = schedule.max.min(breaker.open_for);
         }
-        let delay = schedule.delay(attempt, fault.retry_after, rng);
+        let mut delay = schedule.delay(attempt, fault.retry_after, rng);
+        // Without further attempts the back-off stays as it is, so the pause grows with the outage instead.
+        if self.blames_destination(fault) && self.outage_of(group, now).is_none() {
+            let longest = self.config.settings.breaker.unwrap_or_default().open_for.min(schedule.max);
+            let lasted = self.history.failing.map_or(Duration::ZERO, |(_, since)| now - since);
+            delay = delay.max((lasted / 4).min(longest));
+        }
         self.history.retries_until = self.history.retries_until.max(now.checked_add(delay));
         delay
     }

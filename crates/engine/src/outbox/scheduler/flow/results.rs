@@ -65,6 +65,7 @@ impl Flow {
         permit.probe_began = None;
         self.forget_record(permit.cohort.group);
         self.history.record(message, None, self.config.timeout, now);
+        self.acceptance.succeeded(now - took);
         self.connection.close(None);
         let is_recovery = self.open_breaker(permit.cohort.group).is_some();
         if is_recovery {
@@ -92,6 +93,9 @@ impl Flow {
         self.history.record(message, Some(fault), self.config.timeout, now);
         if fault.signal == Signal::TimedOut {
             self.note_timeout(now);
+        }
+        if fault.may_concern_all_messages() && permit.cohort.kind != Kind::Retry {
+            self.acceptance.cast_doubt(now);
         }
         // Neither a connection nor a part costs attempts, so `breaker` in the manifest does not apply to them.
         if fault.class == Class::NotConnected {

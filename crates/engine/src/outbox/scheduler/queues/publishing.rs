@@ -8,7 +8,7 @@ use super::{Effect, Queues};
 use crate::outbox::{
     outcome::{failed_attempt, outcome_of, successful_attempt},
     scheduler::{
-        flow::Response,
+        flow::{AttemptLimit, Response},
         message::{Failure, Holder, Message, Refusal, Stage},
     },
 };
@@ -90,8 +90,9 @@ impl Queues {
                 }
                 Err(Failure::Attempt(fault)) => {
                     let max_attempts = published.max_attempts.unwrap_or(self.config.outbox.max_attempts);
-                    let is_spared = fault.class != Class::Refused
-                        && outlet.flow.spares_attempts(group, fault.signal, max_attempts, now);
+                    let limit = AttemptLimit { attempts: max_attempts, is_own: published.max_attempts.is_some() };
+                    let is_spared =
+                        fault.class != Class::Refused && outlet.flow.spares_attempts(group, fault, limit, now);
                     let is_outage = fault.is_outage || is_spared;
                     if fault.class != Class::NotConnected && (!is_outage || attempt == 0) {
                         message.failed_attempt = Some(failed_attempt(fault, took, &outlet.config));

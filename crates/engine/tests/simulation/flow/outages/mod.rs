@@ -1,7 +1,8 @@
 //! Judges how fleets of up to eight workers tell an outage from bad messages.
 //!
 //! > Healthy messages pass bad ones. An outage meets only probes, costs no more attempts than with one worker, and ends
-//! > for all messages within 15 seconds. One bad message follows its schedule, and opens no breaker.
+//! > for all messages within 15 seconds. One bad message follows its schedule, and opens no breaker. If its response
+//! > describes the Destination, that schedule begins when another message is accepted.
 //!
 //! `QUEUEBOX_SEED=17` makes the tests of the module `full` run only that world.
 
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use self::fleet::{Fleet, Setup};
 use super::{
     SECOND,
+    receivers::status,
     scaling::{pick, pods::Settings},
 };
 use crate::{
@@ -173,6 +175,35 @@ fn outage_of_ninety_minutes_makes_no_dead_letter(tier: Tier) {
     }
 }
 
+/// Too few messages fail to open a breaker. Other keys have had messages until the outage begins.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn judge_quiet_outage(seed: u64) -> Result<(), String> {
+    let rng = &mut StdRng::seed_from_u64(seed);
+    let setup = Setup { status: pick(rng, &[401, 404, 404, 429, 502, 503]), ..Setup::draw(rng) };
+    let (keys, has_rolling_update) = (pick(rng, &[1, 1, 12]), rng.random_bool(0.3));
+    let world = format!("{keys} keys, rolling update: {has_rolling_update}, {setup:?}");
+    let mut fleet = Fleet::start(setup).await;
+    fleet.insert((100..200).map(|key| (key, false)));
+    while fleet.rows().iter().filter(|row| row.state == State::Sent).count() < 100 {
+        sleep(SECOND / 20).await;
+    }
+    fleet.log().is_down = true;
+    fleet.insert((0..keys * 4).map(|number| (number % keys, false)));
+    sleep(60 * SECOND).await;
+    if has_rolling_update {
+        fleet.roll().await;
+    }
+    sleep(240 * SECOND).await;
+    let attempts = fleet.rows().iter().map(|row| row.attempt).max().unwrap();
+    demand(attempts <= 1, || format!("a message has used {attempts} attempts: {world}"))?;
+    let last_minute = fleet.log().requests.iter().filter(|it| it.at.elapsed() < 60 * SECOND).count();
+    let most = keys.max(setup.workers) * if setup.settings.has_batch { 36 } else { 9 };
+    demand(last_minute <= most, || format!("{last_minute} requests in a minute: {world}"))?;
+    fleet.log().is_down = false;
+    sleep(20 * SECOND).await;
+    demand(fleet.rows().iter().all(|row| row.state == State::Sent), || format!("messages still wait: {world}"))
+}
+
 /// The bad message comes alone, or next to healthy ones, or during an outage that ends after a minute.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn judge_bad_message(seed: u64) -> Result<(), String> {
@@ -205,9 +236,15 @@ async fn judge_bad_message(seed: u64) -> Result<(), String> {
     let tries = log.requests.iter().filter(|it| !it.is_accepted && it.keys.len() == 1 && it.at >= began).count();
     let attempts = bad_row().map_or(0, |row| row.attempt);
     // A request may have been under way at the beginning.
-    demand((0..=1).contains(&(attempts - before - tries as i32)) && (10..=11).contains(&attempts), || {
-        format!("{tries} tries took it from {before} to {attempts} attempts: {world}")
-    })
+    let uncounted = tries as i32 - (attempts - before);
+    let waits_for_another = status(setup.status).1.is_err_and(|it| it.describes_destination) && !has_outage;
+    let is_right = match tick.filter(|_| waits_for_another) {
+        None if waits_for_another => attempts == 1,
+        None => (-1..=0).contains(&uncounted) && (10..=11).contains(&attempts),
+        // It is tried every two seconds at most, until its worker has heard of the first success.
+        Some(tick) => (-1..=(tick as i32 + 10) / 2).contains(&uncounted) && (10..=11).contains(&attempts),
+    };
+    demand(is_right, || format!("{tries} tries took it from {before} to {attempts} attempts: {world}"))
 }
 
 fn healthy_tenth_of_a_backlog_arrives_within_a_minute(tier: Tier) {
@@ -218,6 +255,10 @@ fn outage_ends_for_all_workers(tier: Tier) {
     judge_seeds(tier, 50, judge_outage);
 }
 
+fn outage_that_few_messages_meet_uses_no_attempts(tier: Tier) {
+    judge_seeds(tier, 30, judge_quiet_outage);
+}
+
 fn one_bad_message_follows_its_schedule(tier: Tier) {
     judge_seeds(tier, 16, judge_bad_message);
 }
@@ -225,6 +266,7 @@ fn one_bad_message_follows_its_schedule(tier: Tier) {
 in_tiers!(
     all: healthy_tenth_of_a_backlog_arrives_within_a_minute,
     outage_ends_for_all_workers,
+    outage_that_few_messages_meet_uses_no_attempts,
     one_bad_message_follows_its_schedule,
     outage_of_ninety_minutes_makes_no_dead_letter,
 );

@@ -135,7 +135,7 @@ pub struct Connector {
 impl Connector {
     async fn send(&self, endpoint: &str, deliveries: Vec<Delivery>) -> Result<(), Fault> {
         self.probe().await?;
-        let status = |status: u16| Err(Fault::transient("status", "no").with_signal(Signal::of_status(status)));
+        let status = |status: u16| Err(Fault::transient("status", "no").judged_by_status(status, true));
         let arrivals = &mut *self.arrivals.lock().unwrap();
         match self.change {
             _ if arrivals.is_down => return status(503),
