@@ -1,9 +1,14 @@
 //! The guide's steps for restoring a backup.
 
+use std::collections::BTreeSet;
+
 use queuebox_testkit::{self as testkit, Process};
 use serde_json::json;
 
-use super::cancel::fanning_out;
+use super::{
+    cancel::fanning_out,
+    endpoints::{add, message, with_printed_table},
+};
 use crate::support::{Kind, OutboxRow, PATIENCE, World};
 
 async fn back_up(world: &World) -> String {
@@ -51,5 +56,32 @@ async fn each_receiver_gets_each_message_once_after_the_steps_on_postgres() {
     }
     db.wait_states("outbox", &[("sent", 7), ("dead", 2), ("pending", 1)]).await;
     assert_eq!(db.count("SELECT count(*) FROM inbox").await, 1);
+    world.finish().await;
+}
+
+/// The backup has a worker whose lease has ended, like a crash, and messages that have no copies yet.
+#[tokio::test]
+async fn copies_have_the_same_ids_after_a_restore_on_postgres() {
+    let world = with_printed_table(fanning_out(Kind::Postgres).await).await;
+    let world = world.routes(&[("**", &["receiver", "other", "customers"])]);
+    add(&world, "7", "acme").await;
+    let worker = world.start().await;
+    world
+        .db
+        .wait_row("SELECT count(*) AS n FROM queuebox_worker WHERE health LIKE '%\"63\":%'", |row| row["n"] == 1)
+        .await;
+    worker.process.pause();
+    world.db.insert_all((0..10).map(|n| message("acme", n))).await;
+    let backup = back_up(&world).await;
+    worker.process.cont();
+    world.db.wait_states("outbox", &[("sent", 40)]).await;
+    assert!(worker.process.terminate(PATIENCE).await.success());
+
+    world.psql(&backup).await.unwrap();
+    world.db.execute("UPDATE queuebox_worker SET lease_expires_at = now()").await;
+    world.start().await;
+    let requests = world.receiver.wait_for(60, PATIENCE).await;
+    let id = |it: &testkit::Recorded| format!("{}{}", it.header("x-message-id"), it.header("webhook-id"));
+    assert_eq!(BTreeSet::from_iter(requests.iter().map(id)).len(), 30);
     world.finish().await;
 }

@@ -97,7 +97,7 @@ pub(super) async fn copies_for(
         }
         let was_tried = row.attempt > 0 || row.crashes > 0 || row.destination.is_some();
         let sent = if was_tried { SentBefore::Yes } else { SentBefore::Perhaps };
-        let children = copies::children(routed_to, sent, || Uuid::new_v4().into_bytes());
+        let children = copies::children(row.id, routed_to, sent);
         ids.extend(children.iter().filter(|child| child.destination == destination).map(|child| child.id));
         expansions.push(Expansion { id: row.id, children, not_routed: Vec::new() });
     }

@@ -138,7 +138,7 @@ impl<'a> Requeue<'a> {
             return None;
         }
         let sent = if never_had_a_route { SentBefore::Perhaps } else { SentBefore::Yes };
-        let children = copies::children(destinations, sent, || Uuid::new_v4().into_bytes());
+        let children = copies::children(row.id, destinations, sent);
         // Children get the state of their row, so those for other destinations would look delivered.
         let went_to = row.destination.as_deref().filter(|_| row.state == State::Sent);
         let others = children

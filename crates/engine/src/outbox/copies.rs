@@ -3,15 +3,19 @@
 //! > A receiver that may know a message by the id of its row gets the copy under that id.
 //!
 //! Every copy is a row with an id of its own, and usually goes out under it: two destinations may lead to one service,
-//! which must not take the second copy for a repeat. But a route can get a second destination after a row was sent.
-//! Then the copies go out under the id of their parent. Their own ids say so: they are UUIDs of version 8, and all other
-//! copies have version 4. So the choice is made once, and holds through every retry, replay and change of routes.
+//! which must not take the second copy for a repeat. That id is a digest of the parent's id and the recipient, so a copy
+//! that is made again after a restore has the same one.
+//!
+//! But a route can get a second destination after a row was sent. Then the copies go out under the id of their parent.
+//! Their own ids say so: they are UUIDs of version 8, and all other copies have version 4. So the choice is made once, and
+//! holds through every retry, replay and change of routes.
 
 use queuebox_core::{
     Uuid,
     message::{OutboxRow, Payload},
     ports::{endpoints::endpoint_of, outbox::Child},
 };
+use sha2::{Digest as _, Sha256};
 
 /// The version of the ids of copies that go out under the id of their parent.
 const AS_PARENT: usize = 8;
@@ -28,24 +32,39 @@ pub enum SentBefore {
     Yes,
 }
 
-/// One copy for each of `destinations`.
-pub fn children(destinations: &[String], sent: SentBefore, mut random: impl FnMut() -> [u8; 16]) -> Vec<Child> {
+/// Stored rows and receivers know copies by these bytes, so they must be the same in all releases.
+fn digest(parent: Uuid, recipient: &str) -> [u8; 16] {
+    let hash = Sha256::new().chain_update(parent.as_bytes()).chain_update(recipient).finalize();
+    std::array::from_fn(|index| hash[index])
+}
+
+/// The id of a copy that goes out under it. It has version 4 although it is not random, because some receivers demand that.
+pub fn own_id(parent: Uuid, recipient: &str) -> Uuid {
+    uuid::Builder::from_random_bytes(digest(parent, recipient)).into_uuid()
+}
+
+/// The id of a copy that goes out under the id of its parent.
+fn shared_id(parent: Uuid, recipient: &str) -> Uuid {
+    uuid::Builder::from_custom_bytes(digest(parent, recipient)).into_uuid()
+}
+
+/// One copy of the row `parent` for each of `destinations`.
+pub fn children(parent: Uuid, destinations: &[String], sent: SentBefore) -> Vec<Child> {
     let child = |(index, destination): (usize, &String)| {
         let id = match (sent, index) {
             // An endpoint has never got the row itself.
-            _ if endpoint_of(Some(destination)).is_some() => uuid::Builder::from_random_bytes(random()),
-            (SentBefore::Yes, _) | (SentBefore::Perhaps, 0) => uuid::Builder::from_custom_bytes(random()),
-            _ => uuid::Builder::from_random_bytes(random()),
+            _ if endpoint_of(Some(destination)).is_some() => own_id(parent, destination),
+            (SentBefore::Yes, _) | (SentBefore::Perhaps, 0) => shared_id(parent, destination),
+            _ => own_id(parent, destination),
         };
-        Child::new(id.into_uuid(), destination.clone())
+        Child::new(id, destination.clone())
     };
     destinations.iter().enumerate().map(child).collect()
 }
 
 /// The copy which records that no endpoint of `destination` subscribes to a message.
-pub fn without_subscriber(destination: &str, random: [u8; 16]) -> Child {
-    let id = uuid::Builder::from_random_bytes(random).into_uuid();
-    Child { id, destination: destination.to_owned(), has_no_subscriber: true }
+pub fn without_subscriber(parent: Uuid, destination: &str) -> Child {
+    Child { id: own_id(parent, destination), destination: destination.to_owned(), has_no_subscriber: true }
 }
 
 /// The bytes of payload and headers that each copy of a row gets.
@@ -70,4 +89,24 @@ pub(super) fn scheduled_at(row: &OutboxRow) -> i64 {
         return row.scheduled_at;
     }
     row.scheduled_at.wrapping_add(i64::from(row.id.as_fields().0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_of_copies_stay_the_same() {
+        let parent = Uuid::from_u128(7);
+        let ids = |sent| children(parent, &["billing".to_owned(), "customers/7".to_owned()], sent);
+        let text = |children: Vec<Child>| Vec::from_iter(children.iter().map(|child| child.id.to_string()));
+        assert_eq!(
+            text(ids(SentBefore::No)),
+            ["9b432ed6-dd35-467a-92d2-d0681a2f706b", "895bfac5-d02e-49c9-90e0-597b0343fcc0"]
+        );
+        assert_eq!(
+            text(ids(SentBefore::Yes)),
+            ["9b432ed6-dd35-867a-92d2-d0681a2f706b", "895bfac5-d02e-49c9-90e0-597b0343fcc0"]
+        );
+    }
 }

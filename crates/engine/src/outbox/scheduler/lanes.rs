@@ -9,6 +9,8 @@ pub struct Lanes {
     in_recovery: LaneSet,
     /// Their last owner crashed, and the router may not have seen all rows that it could have sent.
     inherited: LaneSet,
+    /// Their last owner had the same routes, so it has sent no row that needs copies.
+    with_same_routes: LaneSet,
     /// Outcomes to write until each lane has recovered.
     recovery_left: [u32; 64],
 }
@@ -22,6 +24,7 @@ impl Lanes {
             draining: none,
             in_recovery: none,
             inherited: none,
+            with_same_routes: none,
             recovery_left: [0; 64],
         }
     }
@@ -45,13 +48,15 @@ impl Lanes {
         self.in_recovery
     }
 
-    /// The lanes of which a crashed worker may have sent rows without recording it.
+    /// The lanes of which a crashed worker with other routes may have sent rows without recording it. A backup looks like
+    /// a crash too, and must not change the ids of copies.
     pub(super) fn after_crash(&self) -> LaneSet {
-        self.in_recovery.union(self.inherited)
+        self.in_recovery.union(self.inherited).minus(self.with_same_routes)
     }
 
     /// Each lane that is `in_recovery` stays so for this number of `outcomes`.
-    pub(super) fn gain(&mut self, lanes: LaneSet, in_recovery: LaneSet, outcomes: u32) {
+    pub(super) fn gain(&mut self, lanes: LaneSet, in_recovery: LaneSet, checked: LaneSet, outcomes: u32) {
+        self.with_same_routes = self.with_same_routes.minus(lanes).union(checked.intersect(lanes));
         in_recovery.iter().for_each(|lane| self.recovery_left[usize::from(lane)] = outcomes);
         self.in_recovery = self.in_recovery.union(in_recovery);
         self.inherited = self.inherited.union(in_recovery);

@@ -55,7 +55,7 @@ use queuebox_core::{
         pauses::Pause,
     },
 };
-use rand::{RngExt, SeedableRng, rngs::StdRng};
+use rand::{SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
 use self::{
@@ -103,17 +103,16 @@ pub struct Scheduler {
 impl Scheduler {
     /// A scheduler that owns no lane.
     pub fn new(config: Arc<RelayConfig>, lane_count: u8, seed: u64, now: Instant) -> Self {
-        let mut rng = StdRng::seed_from_u64(seed);
         Self {
             lanes: Lanes::new(lane_count),
             search: Search::new(config.destinations.len(), now),
             queues: Queues::new(config.clone(), seed, now),
-            router: Router::new(config.clone(), rng.random()),
+            router: Router::new(config.clone()),
             postponed: Postponed::default(),
             trial: Default::default(),
             writes: Writes::new(&config),
             actions: VecDeque::new(),
-            rng,
+            rng: StdRng::seed_from_u64(seed),
             config,
         }
     }
@@ -138,9 +137,10 @@ impl Scheduler {
             self.search.gain(lanes, now);
         }
         self.queues.gain(lanes, checked);
+        self.destinations().for_each(|to| self.flow(to).lanes_gained(now));
         // A recovery lasts for more outcomes than the last owner can have had in flight.
         let in_flight = self.config.outbox.max_in_flight.max(self.config.bounds.crashed_in_flight);
-        self.lanes.gain(lanes, in_recovery, in_flight.saturating_mul(2));
+        self.lanes.gain(lanes, in_recovery, checked, in_flight.saturating_mul(2));
         self.share_lanes(now);
     }
 
@@ -598,9 +598,9 @@ impl Scheduler {
         &self.lanes
     }
 
-    /// The active lanes that have no rows which were written by other routes.
+    /// The active lanes that have no rows which were written by other routes, or which may have been sent by them.
     pub fn checked_lanes(&self) -> LaneSet {
-        self.queues.checked_lanes()
+        self.queues.checked_lanes().minus(self.lanes.after_crash())
     }
 
     /// Lets the simulation check the invariants of the queues. `is_evaluating` says that an [`Action::Evaluate`] has no

@@ -45,10 +45,15 @@ impl Peers {
         self.records.values().map(|(_, record)| record)
     }
 
-    /// Those whose routes have the same hash as those of the worker `name`.
-    pub fn with_routes_of(&self, ownership: &LaneOwnership, name: &str) -> impl Iterator<Item = &WorkerRecord> {
-        let hash = |name: &str| ownership.workers.iter().find(|it| it.worker == name)?.config.rsplit('/').next();
-        self.named().filter(move |(other, _)| hash(other) == hash(name)).map(|(_, record)| record)
+    /// What the other workers with the routes of the worker `name` have checked, also those that have crashed.
+    pub fn checked_by_same_routes(&self, ownership: &LaneOwnership, name: &str) -> Vec<CheckedTerms> {
+        let hash = |row: &WorkerRow| row.config.rsplit('/').next().map(str::to_owned);
+        let own = ownership.workers.iter().find(|row| row.worker == name).and_then(hash);
+        let terms = |row: &WorkerRow| match self.records.get(&row.worker) {
+            Some((_, record)) => Some(record.checked_terms.clone()),
+            None => Some(serde_json::from_str::<WorkerRecord>(row.health.as_ref()?).ok()?.checked_terms),
+        };
+        ownership.workers.iter().filter(|row| row.worker != name && hash(row) == own).filter_map(terms).collect()
     }
 
     /// Those that have passed their rollout check.

@@ -217,7 +217,8 @@ impl Protocols {
         }
         own.figures = self.figures.count(&self.own.figures, &self.config, self.peers.is_empty(), now);
         if self.config.routes_in_database() {
-            let known = self.peers.with_routes_of(ownership, name).chain([&self.own]).map(|it| &it.checked_terms);
+            let of_others = self.peers.checked_by_same_routes(ownership, name);
+            let known = of_others.iter().chain([&self.own.checked_terms]);
             (own.checked_terms, self.checked_lanes) =
                 checked::update(ownership, name, dispatcher.checked_lanes, &Vec::from_iter(known));
         }

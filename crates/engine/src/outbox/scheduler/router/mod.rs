@@ -20,7 +20,6 @@ use queuebox_core::{
         outbox::{Destinations, FoundRow, Outcome},
     },
 };
-use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 pub use self::{
     conditions::{Decision, Evaluation},
@@ -44,19 +43,16 @@ pub struct Router {
     first_waiting: Option<Position>,
     waiting_lanes: LaneSet,
     conditions: conditions::Conditions,
-    /// Draws the ids of children.
-    rng: StdRng,
 }
 
 impl Router {
-    pub fn new(config: Arc<RelayConfig>, seed: u64) -> Self {
+    pub fn new(config: Arc<RelayConfig>) -> Self {
         Self {
             routes: Routes::new(config.clone()),
             has_outdated_routes: false,
             first_waiting: None,
             waiting_lanes: LaneSet::EMPTY,
             conditions: Default::default(),
-            rng: StdRng::seed_from_u64(seed),
             config,
         }
     }
@@ -117,10 +113,9 @@ impl Router {
                 [] if self.has_outdated_routes => Ok(Way::Dropped),
                 [] => return Some(Stage::Drop(Outcome::NoSubscriber)),
                 columns => {
-                    let mut children = copies::children(columns, sent_before(row, after_crash), || self.rng.random());
-                    children.extend(
-                        recipients.without_subscriber().map(|name| copies::without_subscriber(name, self.rng.random())),
-                    );
+                    let id = row.position.id;
+                    let mut children = copies::children(id, columns, sent_before(row, after_crash));
+                    children.extend(recipients.without_subscriber().map(|name| copies::without_subscriber(id, name)));
                     return Some(Stage::Route(Destinations::Each(children)));
                 }
             },
@@ -139,7 +134,7 @@ impl Router {
             }
             Ok(Way::Several { route }) => {
                 let (destinations, sent) = (&self.config.routes[route].destinations, sent_before(row, after_crash));
-                Stage::Route(Destinations::Each(copies::children(destinations, sent, || self.rng.random())))
+                Stage::Route(Destinations::Each(copies::children(row.position.id, destinations, sent)))
             }
             _ if self.has_outdated_routes => {
                 self.first_waiting = earliest(self.first_waiting, Some(row.position));
