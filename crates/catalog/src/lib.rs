@@ -132,7 +132,6 @@ impl<'a> Catalog<'a> {
             bounds: Default::default(),
             routes,
             destinations,
-            replacements: Default::default(),
             drain_timeout: relay.drain_timeout,
         };
         let insert_max = usize::try_from(MemoryLimit::current().insert_max()).unwrap_or(usize::MAX);

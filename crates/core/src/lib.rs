@@ -16,6 +16,7 @@ pub mod attempts;
 pub mod blame;
 pub mod cloud_events;
 pub mod ending;
+pub mod expansion;
 pub mod fault;
 pub mod filter;
 pub mod handshake;

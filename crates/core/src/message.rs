@@ -70,11 +70,11 @@ impl Consumption {
     }
 }
 
-/// What a store writes into `last_error` of a parent when it is expanded (contract 7.2): so it is known for one, and never moved, when its
-/// children are gone.
+/// The `last_error` of a row that a replay or a cancellation has expanded (contract 7.2). It shows that the row is a parent
+/// when its children are gone. Workers write an [`ExpansionNote`](crate::expansion::ExpansionNote) instead.
 pub const EXPANDED: &str = "expanded: the rows for its destinations have its id in parent_id";
 
-/// How [`EXPANDED`] begins, for statements.
+/// How the `last_error` of every parent begins.
 pub const EXPANDED_PREFIX: &str = "expanded:";
 
 /// The `destination` of a row that a route has dropped, or that has no subscriber. It is not a valid name of a Destination.

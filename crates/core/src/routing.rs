@@ -6,6 +6,9 @@
 //! If that route has a condition, a worker evaluates it once and writes the result into the row. The row keeps this
 //! destination for as long as a route that it could take leads there. A row for a destination with endpoints is
 //! undecided too, until it is a copy that names its endpoint. A former name in a row stands for the current one.
+//!
+//! > A waiting copy whose destination has left the routes of its topic follows today's route, to those destinations that
+//! > have no copy of its message yet.
 
 use std::collections::BTreeMap;
 
@@ -49,6 +52,9 @@ pub enum Way<D> {
     Several { route: usize },
     /// It depends on a condition, or on the endpoints of its tenant.
     Undecided,
+    /// It is a copy whose destination has left the routes of its topic. If it waits, it goes to its
+    /// [successors](Router::successors).
+    Stranded,
     /// Its route drops it.
     Dropped,
     /// No route takes it.
@@ -120,7 +126,8 @@ pub trait Router {
         if let Some(destination) = to.filter(|_| is_copy && !is_dropped()).map(|name| self.current_name(name)) {
             let first = self.candidates(topic, Some(destination)).next();
             return match (first, self.has_endpoints_at(destination), endpoint_of(to)) {
-                (None, ..) | (_, false, Some(_)) => Way::Nowhere,
+                _ if self.candidates(topic, None).next().is_none() => Way::Nowhere,
+                (None, ..) | (_, false, Some(_)) => Way::Stranded,
                 (_, true, None) => Way::Undecided,
                 (Some(rule), ..) => Way::One { destination, route: rule.index },
             };
@@ -136,7 +143,26 @@ pub trait Router {
         }
     }
 
-    /// The destinations of such a row. If it is undecided, those that it could get.
+    /// Who gets a [stranded](Way::Stranded) copy whose message takes `route` today. If nobody does, its topic has only lost
+    /// a destination.
+    ///
+    /// The copy for an endpoint stays with that endpoint if a new destination has endpoints, and any other copy prefers the
+    /// destinations that have none.
+    fn successors<'a>(
+        &self,
+        route: Rule<'a>,
+        to: &'a str,
+        has_copy: impl Fn(Recipient<'_>) -> bool,
+    ) -> Vec<Recipient<'a>> {
+        let endpoint = endpoint_of(Some(to));
+        let recipient = |name: &'a String| Recipient::new(name, endpoint.filter(|_| self.has_endpoints_at(name)));
+        let new = route.destinations.iter().map(recipient).filter(|it| !has_copy(*it));
+        let (alike, others): (Vec<_>, Vec<_>) =
+            new.partition(|it| self.has_endpoints_at(it.name) == endpoint.is_some());
+        if alike.is_empty() { others } else { alike }
+    }
+
+    /// The destinations of a row that waits, or that is replayed. If it is undecided, those that it could get.
     fn reachable<'a>(&'a self, topic: &str, to: Option<&'a str>, is_copy: bool) -> Vec<&'a str> {
         let names = |rule: Rule<'a>| rule.destinations.iter().map(String::as_str);
         match self.way(topic, to, is_copy) {
@@ -146,7 +172,7 @@ pub trait Router {
                 let all = Vec::from_iter(self.candidates(topic, None).flat_map(names));
                 to.map(|to| self.current_name(to)).filter(|to| all.contains(to)).map_or(all, |to| vec![to])
             }
-            Way::Dropped | Way::Nowhere => Vec::new(),
+            Way::Stranded | Way::Dropped | Way::Nowhere => Vec::new(),
         }
     }
 

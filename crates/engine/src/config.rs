@@ -3,7 +3,6 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use parking_lot::RwLock;
 pub use queuebox_core::settings::{BreakerSettings, DeliverySettings, OutboxSettings, Rate};
 use queuebox_core::{
     pattern::Pattern,
@@ -14,11 +13,6 @@ use queuebox_core::{
 };
 
 use crate::{cloud_events::CloudEvents, transform::Transform};
-
-/// The destinations that have replaced each other, as pairs of digests. Clones share them, so that all parts of a worker
-/// route alike.
-#[derive(Debug, Clone, Default)]
-pub struct Replacements(pub(crate) Arc<RwLock<Vec<[u32; 2]>>>);
 
 /// One Relay: its identity, its outbox and inbox settings, its routes and destinations.
 #[derive(Clone)]
@@ -38,8 +32,6 @@ pub struct RelayConfig {
     pub routes: Vec<Route>,
     /// By name; every name in `routes` is here.
     pub destinations: BTreeMap<String, DestinationConfig>,
-    /// Empty at first. The worker fills it.
-    pub replacements: Replacements,
     /// Time from the stop signal to the end of everything.
     pub drain_timeout: Duration,
 }

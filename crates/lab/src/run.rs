@@ -197,7 +197,6 @@ fn start(store: &Arc<dyn Store>, shipping: &Arc<Shipping>) -> anyhow::Result<Wor
         },
         routes: vec![route],
         destinations: BTreeMap::from([("shipping".to_owned(), destination)]),
-        replacements: Default::default(),
         drain_timeout: Duration::from_secs(5),
         bounds: Default::default(),
     };

@@ -1,5 +1,7 @@
 //! A Destination gets another name, or its messages go to another one.
 
+mod replaced;
+
 use queuebox_testkit::Answer;
 use serde_json::json;
 

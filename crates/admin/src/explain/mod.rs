@@ -21,10 +21,12 @@ use queuebox_core::{
     message::{Consumption, State},
     ports::{
         MessageHistory, Scope,
+        endpoints::Recipient,
         history::HistoryRow,
         waiting::{WaitingQuery, WaitingRow},
     },
 };
+use queuebox_engine::outbox::moves;
 use serde::Serialize;
 
 pub use self::{find::KeyReport, obstacles::Obstacles};
@@ -154,6 +156,9 @@ impl Explainer<'_> {
         let destinations = if is_outbox { destinations(row, &self.relay.routes) } else { Vec::new() };
         let could_move = matches!(reason, Reason::Due | Reason::Retrying | Reason::Abandoned);
         let mut obstacle = self.obstacles.of(row, &destinations).filter(|_| could_move).cloned();
+        if is_outbox && could_move {
+            obstacle = self.change_of_routes(row).await?.or(obstacle);
+        }
         if obstacle.is_none() && reason == Reason::Due && self.has_failing_endpoint(row).await? {
             obstacle = Some("its endpoint fails, so it gets only a few requests until it works again".to_owned());
         }
@@ -169,6 +174,18 @@ impl Explainer<'_> {
             audience: Audience::Trusted,
             message,
         })
+    }
+
+    /// Says what a worker will do with a waiting copy whose destination has left its route.
+    async fn change_of_routes(&self, row: &HistoryRow) -> Result<Option<String>, Fault> {
+        let successors =
+            moves::successors_of(self.history, &self.relay.routes[..], self.relay.outbox.on_sent, row).await?;
+        let consequence = successors.map(|names| match names.as_slice() {
+            [] => "makes it a dead letter, unless you add that name to formerNames of a Destination".to_owned(),
+            names => format!("passes it to {}", names.join(" and ")),
+        });
+        let name = Recipient::parse(row.destination.as_deref().unwrap_or_default()).name;
+        Ok(consequence.map(|it| format!("{name} has left its route, so a worker with these routes {it}")))
     }
 
     async fn has_failing_endpoint(&self, row: &HistoryRow) -> Result<bool, Fault> {

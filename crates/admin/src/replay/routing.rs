@@ -68,7 +68,8 @@ pub(super) fn can_have_copy(row: &HistoryRow, routes: &[Route], destination: &st
 
 /// Whether a row is a copy for a destination that no route for its topic names.
 pub(super) fn is_stranded_copy(row: &HistoryRow, routes: &[Route]) -> bool {
-    row.parent_id.is_some() && routes.way(topic(row), row.destination.as_deref(), true) == Way::Nowhere
+    let way = routes.way(topic(row), row.destination.as_deref(), true);
+    row.parent_id.is_some() && matches!(way, Way::Stranded | Way::Nowhere)
 }
 
 /// The destination of a row, together with each one to which a replay could send it instead.

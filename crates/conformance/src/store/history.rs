@@ -334,7 +334,7 @@ pub async fn requeue_spares_expanded_parents<H: StoreHarness>() {
     w.h.execute(&format!("DELETE FROM {outbox} WHERE {own} = '{}'", child)).await;
     assert!(w.store.requeue(Scope::Outbox, &[parent], &[State::Sent, State::Dead]).await.unwrap().is_empty());
     let row = w.row(parent).await;
-    assert_eq!((row.state, row.last_error.as_deref()), (State::Sent, Some(EXPANDED)));
+    assert_eq!((row.state, row.last_error.as_deref()), (State::Sent, Some("expanded: copied for d")));
 }
 
 /// The children of a finished row are finished like it, and each can be replayed alone.

@@ -308,6 +308,7 @@ macro_rules! store_tests {
             a_parent_is_expanded_once
             a_changed_parent_is_not_expanded
             two_expansions_at_once
+            the_copies_of_a_message_move_together_and_once
         );
         $crate::store_tests!(@module inbox, $harness;
             the_proof_of_a_writable_inbox_stores_nothing

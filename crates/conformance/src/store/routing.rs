@@ -3,7 +3,7 @@
 use queuebox_core::{
     Uuid,
     message::State,
-    ports::outbox::{Child, Destinations, FoundRow, KeyQueue, Outcome, Read, Routing},
+    ports::outbox::{Child, Destinations, FoundRow, KeyQueue, Move, Outcome, Read, Routing},
 };
 
 use super::{
@@ -152,4 +152,55 @@ pub async fn children_of_a_retry_are_not_overtaken<H: StoreHarness>() {
     let read = Read { queues: vec![KeyQueue { key: "k".into(), destination: Some("a".into()) }], ..queues([]) };
     let polled = w.store.poll(&fence, &[], Some(&read)).await.unwrap();
     assert_eq!(polled.queues[0].iter().map(|row| row.parent_id.unwrap_or(row.id)).collect::<Vec<_>>(), all);
+}
+
+/// One write moves, merges and adds the copies of a message, and renews the note of their parent.
+pub async fn the_copies_of_a_message_move_together_and_once<H: StoreHarness>() {
+    let w = World::<H>::start().await;
+    let fence = w.owner().await;
+    let message = Insert::key("k").payload(r#"{"n": 42}"#).with("headers", r#"'{"h": "1"}'"#).with("max_attempts", "3");
+    let parent = w.insert(message).await;
+    let copies = w.expand(&fence, parent, &["a", "b", "c", "d", "e"]).await;
+    assert_eq!(w.row(parent).await.last_error.as_deref(), Some("expanded: copied for a, b, c, d, e"));
+    w.edit("outbox", copies[0], &[("attempt", "1"), ("scheduled_at", &w.h.now_plus(60 * MINUTE_US))]).await;
+    for cancelled in &copies[3..] {
+        w.edit("outbox", *cancelled, &[("state", "'dead'")]).await;
+    }
+    let (first, added) = (w.found(&fence, copies[0]).await, Uuid::new_v4());
+    let change = Move {
+        position: first.position,
+        version: first.version,
+        from: "a".to_owned(),
+        parent_id: parent,
+        note: "expanded: moved".to_owned(),
+        moved: [(0, "x"), (1, "y"), (3, "never")].map(|(index, to)| Child::new(copies[index], to.to_owned())).into(),
+        merged: vec![copies[2], copies[4]],
+        added: vec![Child::new(added, "z".to_owned())],
+    };
+    let mut outdated = change.clone();
+    outdated.version.attempt = 0;
+    assert_eq!(w.store.move_copies(&fence, &[outdated]).await.unwrap(), [copies[0]]);
+    assert_eq!(w.row(copies[1]).await.destination.as_deref(), Some("b"));
+    let stranger = queuebox_core::ports::Fence { token: Uuid::new_v4(), ..fence.clone() };
+    assert!(w.store.move_copies(&stranger, std::slice::from_ref(&change)).await.unwrap_err().is_fenced());
+
+    assert!(w.store.move_copies(&fence, std::slice::from_ref(&change)).await.unwrap().is_empty());
+    assert_eq!(w.store.move_copies(&fence, &[change]).await.unwrap(), [copies[0]], "a reply may have been lost");
+    let mut queue = w.queue(&fence, "k").await;
+    queue.sort_by_key(|row| row.destination.clone());
+    let summary = Vec::from_iter(queue.iter().map(|row| (row.id, row.destination.as_deref(), row.attempt)));
+    assert_eq!(summary, [(copies[0], Some("x"), 1), (copies[1], Some("y"), 0), (added, Some("z"), 0)]);
+    let (old, new) = (&queue[1], &queue[2]);
+    assert_eq!(
+        (new.parent_id, new.sequence, new.lane, new.max_attempts),
+        (Some(parent), old.sequence, old.lane, Some(3))
+    );
+    assert_eq!((json(&new.payload), &new.headers, &new.topic), (json(&old.payload), &old.headers, &old.topic));
+    assert!(new.due_in_us <= 0, "it would look merely scheduled, and be overtaken");
+    for (copy, destination) in copies[3..].iter().zip(["d", "e"]) {
+        assert_eq!(w.row(*copy).await.destination.as_deref(), Some(destination));
+    }
+    assert_eq!(w.count("outbox").await, 6);
+    let parent = w.row(parent).await;
+    assert_eq!((parent.last_error.as_deref(), parent.destination), (Some("expanded: moved"), None));
 }

@@ -329,7 +329,7 @@ impl Child {
 pub enum Destinations {
     /// To one destination, which is written into the row. It keeps its id.
     One(String),
-    /// To several: one child row each, and the parent becomes `sent`. The children of a row that was tried are due at once: without
+    /// To several: one child row each, and the parent becomes `sent` with its [note](crate::expansion). The children of a row that was tried are due at once: without
     /// an attempt of their own they would look merely scheduled, and be overtaken.
     Each(Vec<Child>),
 }
@@ -343,6 +343,35 @@ pub struct Routing {
     pub version: RowVersion,
     /// Where it goes.
     pub to: Destinations,
+}
+
+/// Passes the [stranded](crate::routing::Way::Stranded) copies of one message to their successors.
+#[derive(Debug, Clone)]
+pub struct Move {
+    /// One of these copies. Nothing is written unless it still has this `version`, and the destination `from`.
+    pub position: Position,
+    /// Its condition, as for a settle.
+    pub version: RowVersion,
+    /// Its column `destination`.
+    pub from: String,
+    /// The parent of the copies.
+    pub parent_id: Uuid,
+    /// The new `last_error` of that parent.
+    pub note: String,
+    /// The pending copies that get another destination, and stay as they are otherwise. The copy at `position` is one.
+    pub moved: Vec<Child>,
+    /// The pending copies that are deleted, because other copies serve all their successors.
+    pub merged: Vec<Uuid>,
+    /// New copies for further successors, with the content of the copy at `position`.
+    pub added: Vec<Child>,
+}
+
+impl Move {
+    /// Each row that is updated, with either its new `destination` or its new `last_error`.
+    pub fn updates(&self) -> impl Iterator<Item = (Uuid, Option<&str>, Option<&str>)> {
+        let copies = self.moved.iter().map(|copy| (copy.id, Some(copy.destination.as_str()), None));
+        copies.chain([(self.parent_id, None, Some(self.note.as_str()))])
+    }
 }
 
 /// What a recovery found.
@@ -447,6 +476,10 @@ pub trait Outbox: Send + Sync + 'static {
 
     /// Writes where rows go. Returns those that were *not* routed, because their condition did not hold any more.
     async fn route(&self, fence: &Fence, rows: &[Routing]) -> Result<Vec<Uuid>, Fault>;
+
+    /// Writes moves of different messages in one transaction. Returns the id at the `position` of each one that was *not*
+    /// written, because its condition did not hold any more.
+    async fn move_copies(&self, fence: &Fence, moves: &[Move]) -> Result<Vec<Uuid>, Fault>;
 
     /// Gauges, each count up to `bound`.
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault>;

@@ -33,8 +33,6 @@ pub enum Record<'a> {
     PassedRollouts { relay: u32 },
     /// What blocks a new pod template, as a JSON array.
     CheckedRollout { relay: u32 },
-    /// Destinations that have replaced each other, as a JSON array. Each element has the digests of two names.
-    ReplacedDestinations { relay: u32 },
     /// The last cleanup of the table with this name: `TIME RULES OUTCOME DETAIL`. The time is that of the last complete pass,
     /// in microseconds.
     Cleanup { table: &'a str },
@@ -61,7 +59,6 @@ impl Record<'_> {
             Self::FormerRelay => "(former relay)".to_owned(),
             Self::PassedRollouts { relay } => format!("(passed rollouts) {relay}"),
             Self::CheckedRollout { relay } => format!("(checked rollout) {relay}"),
-            Self::ReplacedDestinations { relay } => format!("(replaced destinations) {relay}"),
             Self::Cleanup { table } => format!("(cleanup) {table}"),
             Self::Takeover { table } => format!("(takeover) {table}"),
             Self::LoggedOut { slot } => format!("(logged out) {slot}"),
@@ -88,7 +85,6 @@ mod tests {
             (Record::FormerRelay, "position inbox (former relay)"),
             (Record::PassedRollouts { relay: 7 }, "position inbox (passed rollouts) 7"),
             (Record::CheckedRollout { relay: 7 }, "position inbox (checked rollout) 7"),
-            (Record::ReplacedDestinations { relay: 7 }, "position inbox (replaced destinations) 7"),
             (Record::Cleanup { table: "outbox" }, "position inbox (cleanup) outbox"),
             (Record::Takeover { table: "events" }, "position inbox (takeover) events"),
             (Record::LoggedOut { slot: 7 }, "position inbox (logged out) 7"),

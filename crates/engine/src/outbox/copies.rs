@@ -39,13 +39,18 @@ fn digest(parent: Uuid, recipient: &str) -> [u8; 16] {
 }
 
 /// The id of a copy that goes out under it. It has version 4 although it is not random, because some receivers demand that.
-pub fn own_id(parent: Uuid, recipient: &str) -> Uuid {
+pub(super) fn own_id(parent: Uuid, recipient: &str) -> Uuid {
     uuid::Builder::from_random_bytes(digest(parent, recipient)).into_uuid()
 }
 
 /// The id of a copy that goes out under the id of its parent.
 fn shared_id(parent: Uuid, recipient: &str) -> Uuid {
     uuid::Builder::from_custom_bytes(digest(parent, recipient)).into_uuid()
+}
+
+/// Whether the copy `id` was made for this recipient, wherever it goes now.
+pub(super) fn was_made_for(id: Uuid, parent: Uuid, recipient: &str) -> bool {
+    id == own_id(parent, recipient) || id == shared_id(parent, recipient)
 }
 
 /// One copy of the row `parent` for each of `destinations`.

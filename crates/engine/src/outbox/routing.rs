@@ -59,16 +59,6 @@ impl Routes {
 
     /// `to`: the destination that is written in the row.
     pub fn way(&mut self, topic: &str, to: Option<&str>, is_child: bool) -> Way {
-        match (self.way_by_name(topic, to, is_child), to) {
-            (Way::Nowhere, Some(missing)) if is_child => match self.config.successor(topic, missing) {
-                Some(successor) => self.with_index(self.config.way(topic, Some(successor), true)),
-                None => Way::Nowhere,
-            },
-            (way, _) => way,
-        }
-    }
-
-    fn way_by_name(&mut self, topic: &str, to: Option<&str>, is_child: bool) -> Way {
         let routed = to.and_then(|column| {
             let destination = *self.indexes.get(Recipient::parse(column).name)?;
             Some(Routed { destination, has_endpoint: endpoint_of(to).is_some(), is_child })
@@ -85,7 +75,7 @@ impl Routes {
     }
 
     /// Destination and route of a row, or `None` if it needs the router first. The router also replaces a former name
-    /// where the queue of the row depends on it, and the name of a [replaced](super::replacements) destination.
+    /// where the queue of the row depends on it.
     pub fn target(
         &mut self,
         topic: &str,
@@ -95,8 +85,7 @@ impl Routes {
     ) -> Option<(usize, usize)> {
         let Way::One { destination, route } = self.way(topic, to, parent.is_some()) else { return None };
         let name = to.map(|to| if parent.is_some() { Recipient::parse(to).name } else { to });
-        let is_replaced = |name| parent.is_some() && self.config.current_name(name) != &*self.names[destination];
-        let needs_column = || (self.fans_out && has_key) || to == Some(DROPPED) || name.is_some_and(is_replaced);
+        let needs_column = || (self.fans_out && has_key) || to == Some(DROPPED);
         (name == Some(&self.names[destination]) || !needs_column()).then_some((destination, route))
     }
 
@@ -132,6 +121,7 @@ impl Routes {
             }
             routing::Way::Several { route } => Way::Several { route },
             routing::Way::Undecided => Way::Undecided,
+            routing::Way::Stranded => Way::Stranded,
             routing::Way::Dropped => Way::Dropped,
             routing::Way::Nowhere => Way::Nowhere,
         }

@@ -34,7 +34,7 @@ pub struct Terms {
     pub routes: RouteChange,
     /// The destinations that they lack. They could only make dead letters of copies for these.
     pub new_destinations: BTreeSet<String>,
-    /// Topics, each with a destination whose copies they deliver to the one that it [replaces](super::replacements).
+    /// Topics, each with a destination whose copies they would [move](super::moves) to those that it replaces.
     pub takeovers: BTreeSet<(String, String)>,
 }
 
@@ -48,6 +48,9 @@ impl Terms {
             Stage::Drop(_) => true,
             Stage::Route(Destinations::One(_)) if row.parent_id.is_none() => true,
             Stage::Route(to) => targets(to).iter().all(is_known),
+            Stage::Move(change) => {
+                change.moved.iter().chain(&change.added).all(|copy| is_known(&Recipient::parse(&copy.destination)))
+            }
             _ => false,
         };
         can_go_back
@@ -83,7 +86,7 @@ pub(super) fn ending_of(
             },
             Outcome::Retry { .. } | Outcome::Postpone { .. } | Outcome::Release => None,
         },
-        Stage::Claim | Stage::Publish { .. } => None,
+        Stage::Move(_) | Stage::Claim | Stage::Publish { .. } => None,
     }
 }
 

@@ -14,11 +14,12 @@ use bytes::Bytes;
 use queuebox_core::{
     Fault, LaneSet, Uuid,
     ending::NO_SUBSCRIBER,
+    expansion::ExpansionNote,
     message::{OutboxRow, Payload, Position, RowVersion, State},
     ports::{
         Fence,
         outbox::{
-            DeadLetter, DeadOfKey, Destinations, DuePlace, FoundRow, KeyQueue, Outcome, Polled, Read, Recovered,
+            DeadLetter, DeadOfKey, Destinations, DuePlace, FoundRow, KeyQueue, Move, Outcome, Polled, Read, Recovered,
             Routing, Settle, Writers,
         },
     },
@@ -564,6 +565,7 @@ impl Database {
                 Destinations::One(name) => row.destination = Some(name.clone()),
                 Destinations::Each(children) => {
                     row.state = State::Sent;
+                    row.error = Some(ExpansionNote::of(children).to_string());
                     let parent = row.clone();
                     for child in children {
                         tables.add(Row {
@@ -579,6 +581,45 @@ impl Database {
                         });
                     }
                 }
+            }
+        }
+        Ok(lost)
+    }
+
+    pub fn move_copies(&self, fence: &Fence, moves: &[Move]) -> Result<Vec<Uuid>, Fault> {
+        let mut tables = self.lock();
+        self.fence(&tables, fence)?;
+        let parents = BTreeSet::from_iter(moves.iter().map(|it| it.parent_id));
+        assert_eq!(parents.len(), moves.len(), "two moves of one message");
+        let mut lost = Vec::new();
+        for change in moves {
+            let is_as_read =
+                |row: &&Row| self.holds(row, &change.version, fence) && row.destination.as_ref() == Some(&change.from);
+            let Some(first) = tables.get(change.position.id).filter(is_as_read).cloned() else {
+                lost.push(change.position.id);
+                continue;
+            };
+            for copy in &change.moved {
+                let row = tables.find(copy.id).filter(|row| row.state == State::Pending);
+                row.into_iter().for_each(|row| row.destination = Some(copy.destination.clone()));
+            }
+            tables.find(change.parent_id).into_iter().for_each(|parent| parent.error = Some(change.note.clone()));
+            for id in &change.merged {
+                if tables.find(*id).is_some_and(|row| row.state == State::Pending) {
+                    tables.remove(*id);
+                }
+            }
+            for copy in &change.added {
+                assert!(tables.get(copy.id).is_none(), "{copy:?} exists");
+                tables.add(Row {
+                    id: copy.id,
+                    destination: Some(copy.destination.clone()),
+                    error: None,
+                    attempt: 0,
+                    crashes: 0,
+                    scheduled_at: if first.attempt > 0 { first.created_at } else { first.scheduled_at },
+                    ..first.clone()
+                });
             }
         }
         Ok(lost)

@@ -21,6 +21,7 @@ mod health;
 mod invariants;
 mod judge;
 mod limits;
+mod moves;
 mod rates;
 mod rest;
 mod room;

@@ -25,7 +25,7 @@ use queuebox_core::{
         inbox::{Admitted, AdmittedAndForwarded, Forwarded, SourceBacklog, StoredMessage},
         lanes::{LaneOwnership, Registration, Take},
         outbox::{
-            DeadOfKey, Destinations, OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle, Writers,
+            DeadOfKey, Destinations, Move, OutboxBacklog, Polled, PruneRule, Read, Recovered, Routing, Settle, Writers,
         },
         pauses::Pause,
         schema::{Finding, MigrateOptions, Migrated, Purpose, Schema, SchemaReport},
@@ -366,6 +366,10 @@ impl Outbox for Line {
         self.call(|database| database.recover(fence, lanes, max_crashes)).await
     }
 
+    async fn move_copies(&self, fence: &Fence, moves: &[Move]) -> Result<Vec<Uuid>, Fault> {
+        self.call(|database| database.move_copies(fence, moves)).await
+    }
+
     async fn route(&self, fence: &Fence, rows: &[Routing]) -> Result<Vec<Uuid>, Fault> {
         self.answers("route").await;
         let copies = |row: &Routing| match &row.to {
@@ -568,13 +572,18 @@ impl MessageHistory for Line {
 
     async fn page(
         &self,
-        _: Scope,
-        _: &HistoryFilter,
-        _: Direction,
-        _: Option<HistoryCursor>,
-        _: u32,
+        table: Scope,
+        filter: &HistoryFilter,
+        direction: Direction,
+        after: Option<HistoryCursor>,
+        limit: u32,
     ) -> Result<Vec<HistoryRow>, Fault> {
-        Ok(Vec::new())
+        // Only the move of a copy needs real pages.
+        let is_for_move = filter.states == [State::Pending] || (filter.states.is_empty() && filter.includes_locked);
+        if table == Scope::Inbox || !is_for_move {
+            return Ok(Vec::new());
+        }
+        self.call(|database| Ok(database.page(filter, direction, after, limit))).await
     }
 
     async fn select(&self, _: Scope, _: &Select) -> Result<Selected, Fault> {

@@ -124,7 +124,6 @@ pub fn config(destination: Option<Arc<dyn Destination>>, change: impl FnOnce(&mu
         },
         routes: destinations.keys().map(route).collect(),
         destinations,
-        replacements: Default::default(),
         drain_timeout: Duration::from_secs(60),
         bounds: Default::default(),
     };

@@ -206,7 +206,6 @@ pub fn start(world: &Arc<World>, number: usize, incarnation: u64) -> Process {
         },
         routes,
         destinations: BTreeMap::from([destination("east", Some(breaker)), destination("south", None)]),
-        replacements: Default::default(),
         drain_timeout: Duration::from_secs(10),
         bounds: world.plan.bounds,
     };

@@ -25,6 +25,7 @@ mod insert;
 mod lanes;
 mod layout;
 mod missing;
+mod moves;
 mod outbox;
 mod own_tables;
 mod pauses;

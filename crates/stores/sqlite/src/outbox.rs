@@ -9,7 +9,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{OutboxBacklog, Outcome, Polled, Read, Recovered, Routing, Settle},
+        outbox::{Move, OutboxBacklog, Outcome, Polled, Read, Recovered, Routing, Settle},
     },
 };
 use queuebox_sql::rows::dead_letter;
@@ -380,6 +380,11 @@ impl Outbox for SqliteStore {
         let routed: HashSet<_> = self.route_all(&mut session, fence, rows).await?.into_iter().collect();
         session.commit().await?;
         Ok(rows.iter().map(|routing| routing.position.id).filter(|id| !routed.contains(id)).collect())
+    }
+
+    async fn move_copies(&self, fence: &Fence, moves: &[Move]) -> Result<Vec<Uuid>, Fault> {
+        queuebox_sql::refresh::find_new_columns(self).await?;
+        self.move_rows(fence, moves).await
     }
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {

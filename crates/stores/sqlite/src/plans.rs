@@ -10,7 +10,7 @@ use queuebox_core::{
 use queuebox_sql::retention::{Cursor, Statements};
 use sqlx::Row as _;
 
-use crate::{SqliteConfig, SqliteStore, chunks, inbox, open, outbox, read, route};
+use crate::{SqliteConfig, SqliteStore, chunks, inbox, moves, open, outbox, read, route};
 
 #[tokio::test]
 async fn every_hot_statement_uses_its_index() {
@@ -42,6 +42,10 @@ async fn every_hot_statement_uses_its_index() {
         (route::ROUTED, by_id),
         (route::EXPANDED_PARENT, by_id),
         (route::CHILDREN, by_id),
+        (moves::UNCHANGED, by_id),
+        (moves::UPDATED, by_id),
+        (moves::MERGED, by_id),
+        (moves::ADDED, by_id),
         (outbox::CHILDLESS, "INDEX idx_outbox_parent (parent_id=?)"),
         (outbox::RECOVER, "INDEX idx_outbox_processing"),
         (outbox::ABANDONED, "INDEX idx_outbox_processing"),

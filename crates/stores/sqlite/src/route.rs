@@ -2,7 +2,7 @@
 
 use queuebox_core::{
     Fault, Uuid,
-    message::EXPANDED,
+    expansion::ExpansionNote,
     ports::{
         Fence,
         outbox::{Child, Destinations, Routing},
@@ -16,7 +16,11 @@ use crate::{SqliteStore, chunks::LARGEST_IN_OUTBOX, classify, outbox::row_as_rea
 /// Keeps the row's state and version, so that it is found again. The fifth element of the array is the destination.
 pub(crate) const ROUTED: &str = "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS destination FROM {as_read}) UPDATE {outbox} AS o SET {o.destination} = w.destination, {o.updated_at} = ?3 FROM w WHERE o.rowid = w.row RETURNING {o.id}";
 
-pub(crate) const EXPANDED_PARENT: &str = "UPDATE {outbox} SET {o.state} = 'sent', {o.crashes} = 0, {o.last_error} = ?4, {unclaimed} WHERE rowid IN (SELECT r.rowid FROM {as_read}) RETURNING {o.id}";
+/// The fifth element of the array is the note.
+pub(crate) const EXPANDED_PARENT: &str =
+    "WITH w AS MATERIALIZED (SELECT r.rowid AS row, j.value ->> 4 AS note FROM {as_read})
+UPDATE {outbox} AS o SET {o.state} = 'sent', {o.crashes} = 0, {o.last_error} = w.note, {unclaimed}
+  FROM w WHERE o.rowid = w.row RETURNING {o.id}";
 
 /// The array has an element for each child: its parent as it was read, and then its id, destination and `last_error`.
 /// `sequence` follows from `parent_sequence`.
@@ -43,7 +47,7 @@ impl SqliteStore {
             match &routing.to {
                 Destinations::One(destination) => one.push(row(vec![json!(destination)])),
                 Destinations::Each(children) => {
-                    parents.push(row(Vec::new()));
+                    parents.push(row(vec![json!(ExpansionNote::of(children).to_string())]));
                     for child in Child::stored(children, self.deletes_sent()) {
                         let id = child.id.to_string();
                         copies.push(row(vec![json!(id), json!(child.destination), json!(child.last_error())]));
@@ -55,7 +59,7 @@ impl SqliteStore {
         if !parents.is_empty() {
             self.insert_copies(session, fence, &copies).await.map_err(|error| classify(&error))?;
             // Kept as `sent`, never deleted: an open child needs its parent (contract 13.4, onSent).
-            routed.extend(self.change(session, fence, EXPANDED_PARENT, parents, Some(EXPANDED.to_owned())).await?);
+            routed.extend(self.change(session, fence, EXPANDED_PARENT, parents, None).await?);
         }
         Ok(routed)
     }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use queuebox_core::{
-    Fault, FaultCode,
+    Fault, FaultCode, Uuid,
     message::State,
     ports::{
         Fence, Scope, Store,
         history::{Direction, HistoryFilter},
-        outbox::{Polled, Settle},
+        outbox::{Move, Polled, Routing, Settle},
     },
 };
 use tokio::{task::JoinError, time::Instant};
@@ -66,6 +66,18 @@ async fn demand_ended_claims(store: &dyn Store, settles: &[Settle], polled: Poll
     let filter = HistoryFilter { states: vec![State::Processing], ids, includes_locked: true, ..Default::default() };
     let still_claimed = store.page(Scope::Outbox, &filter, Direction::OldestFirst, None, 1).await?;
     if still_claimed.is_empty() { Ok(polled) } else { Err(Fault::transient(FaultCode::Raised, STILL_CLAIMED)) }
+}
+
+/// Returns the rows that another process has changed. If the second write fails, repeating the first does no harm.
+async fn route(store: &dyn Store, fence: &Fence, rows: &[Routing], moves: &[Move]) -> Result<Vec<Uuid>, Fault> {
+    let mut lost = Vec::new();
+    if !moves.is_empty() {
+        lost.extend(store.move_copies(fence, moves).await?);
+    }
+    if !rows.is_empty() {
+        lost.extend(store.route(fence, rows).await?);
+    }
+    Ok(lost)
 }
 
 impl Dispatcher {
@@ -138,7 +150,7 @@ impl Dispatcher {
                     let (claimed, ids) = (store.claim(&fence, rows).await, statement.ids.iter().copied());
                     claimed.map(|claimed| lost(ids.filter(|id| !claimed.contains(id)).collect()))
                 }
-                Request::Route(rows) => store.route(&fence, rows).await.map(lost),
+                Request::Route(rows, moves) => route(&*store, &fence, rows, moves).await.map(lost),
                 Request::Poll(settles, read) => {
                     let _timer = poll_time.start_timer();
                     // The payload of this message may be unread, and its trigger seconds old.

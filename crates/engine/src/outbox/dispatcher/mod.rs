@@ -45,6 +45,7 @@ pub use self::{
 use super::{
     endpoints::Directories,
     growth::GrowthBudget,
+    moves::Mover,
     publish::Publisher,
     recheck::{Recheck, Rechecks},
     scheduler::{Action, Decision, Evaluation, Failure, Holder, Published, Reason, Scheduler, Share, SurveyedRow},
@@ -129,6 +130,7 @@ pub(crate) struct Dispatcher {
     parts: Parts,
     scheduler: Scheduler,
     publishers: Vec<Arc<Publisher>>,
+    mover: Arc<Mover>,
     publishes: JoinSet<Published>,
     evaluations: JoinSet<(Evaluation, (Decision, Option<usize>))>,
     probes: JoinSet<(usize, Result<(), Fault>)>,
@@ -172,6 +174,7 @@ impl Dispatcher {
         Self {
             scheduler: Scheduler::new(parts.config.clone(), parts.store.lane_count(), parts.seed.number, now),
             publishers: publishers.map(Arc::new).collect(),
+            mover: Arc::new(Mover::new(parts.config.clone(), parts.store.clone())),
             publishes: JoinSet::new(),
             evaluations: JoinSet::new(),
             probes: JoinSet::new(),
@@ -302,6 +305,10 @@ impl Dispatcher {
                     let recheck = Recheck::new(rechecks, &messages, is_claimed, fresh_until);
                     publisher.publish(messages, fresh_until, Arc::new(recheck)).await
                 });
+            }
+            Action::Evaluate(evaluation, routes, row) if self.mover.is_for(&row) => {
+                let mover = self.mover.clone();
+                self.evaluations.spawn(async move { (evaluation, (mover.decide(&routes, &row).await, None)) });
             }
             Action::Evaluate(evaluation, routes, row) => {
                 let directories = self.parts.directories.clone();

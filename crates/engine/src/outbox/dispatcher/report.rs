@@ -163,6 +163,7 @@ impl Dispatcher {
             }
             Stage::Settle(Outcome::NoSubscriber) => self.report_ending(message, Ending::NoSubscriber, None),
             Stage::Route(Destinations::Each(_)) => self.report_ending(message, Ending::Copied, None),
+            Stage::Move(change) => self.mover.report(change),
             _ => {}
         }
     }

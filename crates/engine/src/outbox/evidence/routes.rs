@@ -58,7 +58,8 @@ impl RouteChange {
         let dropping = self.config.routes.iter().filter(|route| drops(route) && route.when.is_none());
         let patterns = dropping.flat_map(|route| &route.topics).take(DROPS_MAX).map(|it| digest(it.as_str()));
         let topics = topics.flat_map(|topic| {
-            let deliveries = self.config.plain_destinations(topic).map(|name| digest_of_delivery(topic, name));
+            let names = self.of(topic).flat_map(|(_, route)| &route.destinations);
+            let deliveries = names.map(|name| digest_of_delivery(topic, name));
             deliveries.chain([self.digest_of(topic, |_| true)])
         });
         self.routes.iter().copied().chain([self.digest()]).chain(patterns).chain(topics).collect()
@@ -140,9 +141,9 @@ impl RouteChange {
     }
 }
 
-/// Stands in a record for a topic that its worker sends to this destination.
+/// Stands in a record for a topic that its worker sends to this destination, and whose stranded copies it would move.
 pub fn digest_of_delivery(topic: &str, destination: &str) -> Digest {
-    digest(("to", topic, destination))
+    digest(("moves to", topic, destination))
 }
 
 fn drops(route: &Route) -> bool {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuebox_core::{
     Class, Fault, LaneSet, Signal, Uuid,
     message::{DeadCode, OutboxRow, Payload},
-    ports::outbox::{Destinations, FoundRow, KeyQueue, Outcome},
+    ports::outbox::{Destinations, FoundRow, KeyQueue, Move, Outcome},
     retry::Backoff,
 };
 use tokio::time::Instant;
@@ -105,6 +105,8 @@ pub fn size(row: &OutboxRow) -> u64 {
 /// What a started message waits for.
 pub enum Stage {
     Route(Destinations),
+    /// The row and the other stranded copies of its message go to their successors.
+    Move(Box<Move>),
     /// The row gets the destination of dropped messages, and then this outcome.
     Drop(Outcome),
     Claim,

@@ -387,7 +387,7 @@ impl Scheduler {
         self.apply_effects(now);
         match statement.request {
             Request::Poll(_, Some(read)) => self.read_succeeded(read, response, statement.questions, now),
-            request => matches!(request, Request::Route(_)),
+            request => matches!(request, Request::Route(..)),
         }
     }
 

@@ -24,8 +24,9 @@ impl Scheduler {
             return self.search.revisit(Holder::Router, row.position);
         }
         match self.router.way_of(&row) {
+            Way::Stranded if self.is_moving(&row) => {}
             // Large copies must wait for room, as those for endpoints do.
-            way if way == Way::Undecided || self.router.has_large_copies(&row) => {
+            way if matches!(way, Way::Undecided | Way::Stranded) || self.router.has_large_copies(&row) => {
                 self.queues.read_for_router(&row);
                 self.router.add_undecided(row);
             }
@@ -36,10 +37,24 @@ impl Scheduler {
         }
     }
 
+    /// Whether another copy of its message is about to move this row. The end of that write starts a scan from there.
+    fn is_moving(&self, row: &FoundRow) -> bool {
+        let moves_it = |stage: &Stage| matches!(stage, Stage::Move(change) if Some(change.parent_id) == row.parent_id);
+        row.parent_id.is_some() && self.queues.messages().values().any(|message| moves_it(&message.stage))
+    }
+
     fn write_stage(&mut self, row: FoundRow, stage: Option<Stage>, now: Instant) {
         let Some(stage) = stage.and_then(|stage| self.unless_withheld(&row, stage, now)) else { return };
         match &stage {
             Stage::Route(_) | Stage::Drop(_) => self.writes.add_routing(row.position.id),
+            Stage::Move(change) => {
+                // Their decisions would be outdated, and could arrive after they have started at their new destinations.
+                for other in self.router.undecided_copies(change.parent_id) {
+                    self.router.remove_undecided(other);
+                    self.queues.remove_buffer(&QueueId::Single(other.id));
+                }
+                self.writes.add_routing(row.position.id);
+            }
             _ => self.writes.add_outcome(row.position.id),
         }
         self.queues.start_in_router(row, stage, now);
@@ -58,8 +73,11 @@ impl Scheduler {
     pub(super) fn write_decisions(&mut self, now: Instant) {
         for (row, decision) in self.router.take_decisions(self.writes.room_for_copies(self.queues.messages())) {
             self.queues.remove_buffer(&QueueId::Single(row.position.id));
-            if matches!(decision, Decision::Postponed) {
-                self.postponed.add(row.position, now);
+            match decision {
+                Decision::Move { .. } if self.is_moving(&row) => continue,
+                Decision::Postponed => self.postponed.add(row.position, now),
+                Decision::Outdated => self.search.revisit_all(row.position),
+                _ => {}
             }
             let stage = self.router.stage_after(&row, decision, self.lanes.after_crash());
             self.write_stage(row, stage, now);

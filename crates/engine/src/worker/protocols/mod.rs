@@ -190,7 +190,6 @@ impl Protocols {
             self.rollout.load_verdict(store).await?;
         }
         self.assess(ownership, name, store.lane_count());
-        self.rollout.exchange_replacements(store, &self.own, &self.peers).await?;
         self.rollout.save_verdict(store, self.own.rollout.is_candidate).await
     }
 

@@ -1,9 +1,11 @@
 //! The reads that show why messages of the outbox wait.
 
+use std::collections::BTreeSet;
+
 use queuebox_core::{
     message::State,
     ports::{
-        history::{HistoryCursor, HistoryRow},
+        history::{Direction, HistoryCursor, HistoryFilter, HistoryRow},
         outbox::KeyQueue,
         waiting::{ROWS_MAX, WaitingQuery, WaitingRow},
     },
@@ -33,6 +35,28 @@ impl Database {
             lease_ends_us: row.lease,
         };
         rows.into_iter().take(ROWS_MAX).map(with_times).collect()
+    }
+
+    /// A page of the outbox in the order of `sequence`. Only ids, states and the parent filter it.
+    pub fn page(
+        &self,
+        filter: &HistoryFilter,
+        direction: Direction,
+        after: Option<HistoryCursor>,
+        limit: u32,
+    ) -> Vec<HistoryRow> {
+        let tables = self.lock();
+        let mut rows: Vec<&Row> = match (&filter.ids[..], filter.parent_id) {
+            ([], None) => tables.rows.values().collect(),
+            ([], parent) => tables.rows.values().filter(|row| row.parent_id == parent).collect(),
+            (ids, _) => BTreeSet::from_iter(ids).into_iter().filter_map(|id| tables.get(*id)).collect(),
+        };
+        rows.retain(|row| filter.states.is_empty() || filter.states.contains(&row.state));
+        if direction == Direction::HighestSequenceFirst {
+            rows.reverse();
+            rows.retain(|row| after.is_none_or(|after| (row.sequence, row.id) < (after.created_at, after.id)));
+        }
+        rows.into_iter().take(limit as usize).map(history_row).collect()
     }
 }
 

@@ -124,6 +124,37 @@ fn a_right_successor_becomes_ready_and_gets_the_waiting_copies(tier: Tier) {
     });
 }
 
+fn replace_both(relay: &mut RelayConfig) {
+    let other = relay.destinations.remove("api").unwrap();
+    relay.destinations.insert("api-v2".to_owned(), other);
+    relay.routes[0].destinations = relay.destinations.keys().cloned().collect();
+}
+
+fn each_of_two_successors_is_tried(tier: Tier) {
+    in_worlds(tier, async |world| {
+        world.share_of_bad = 0.0;
+        let old = start(world, "1/old", "partner", true, Way::Open);
+        world.pass(3).await;
+        world.insert(40);
+        world.pass(8).await;
+        let fault = world.any_fault();
+        let wrong = start_with(world, "2/new", "partner-v2", true, fault, replace_both);
+        world.pass(3).await;
+        world.insert(30);
+        assert!(world.within(40, |_| wrong.is_blocked()).await, "{:?}", wrong.health());
+        wrong.worker.stop(5 * SECOND).await;
+        if world.any(&[false, true]) {
+            world.pass(5).await;
+            let right = start_with(world, "3/new", "partner-v2", true, Way::Open, replace_both);
+            world.insert(30);
+            assert!(world.within(35, |_| right.is_ready()).await, "{:?}", right.health());
+            old.worker.stop(5 * SECOND).await;
+            return expect_all_messages(world).await;
+        }
+        expect_all_messages(world).await;
+    });
+}
+
 /// The running workers keep delivering to `partner`, and no lane brings the new one a message for it.
 fn a_destination_that_loses_its_route_holds_nothing_up(tier: Tier) {
     in_worlds(tier, async |world| {
@@ -169,6 +200,7 @@ in_tiers! {
     without_full:
     a_wrong_successor_is_blocked_and_costs_no_message,
     a_right_successor_becomes_ready_and_gets_the_waiting_copies,
+    each_of_two_successors_is_tried,
     a_destination_that_loses_its_route_holds_nothing_up,
     a_revert_takes_the_waiting_copies_back,
 }

@@ -4,6 +4,7 @@
 //! written by their position.
 
 mod claim;
+mod moves;
 mod poll;
 pub(crate) mod read;
 mod route;
@@ -15,7 +16,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
+        outbox::{Move, OutboxBacklog, Polled, Read, Recovered, Routing, Settle},
     },
 };
 
@@ -70,6 +71,11 @@ impl Outbox for MysqlStore {
     async fn route(&self, fence: &Fence, rows: &[Routing]) -> Result<Vec<Uuid>, Fault> {
         queuebox_sql::refresh::find_new_columns(self).await?;
         Ok(self.route_rows(fence, rows).await?)
+    }
+
+    async fn move_copies(&self, fence: &Fence, moves: &[Move]) -> Result<Vec<Uuid>, Fault> {
+        queuebox_sql::refresh::find_new_columns(self).await?;
+        Ok(self.move_rows(fence, moves).await?)
     }
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {

@@ -2,7 +2,7 @@
 
 use queuebox_core::{
     Uuid,
-    message::EXPANDED,
+    expansion::ExpansionNote,
     ports::{
         Fence,
         outbox::{Child, Destinations, Routing},
@@ -43,9 +43,10 @@ SELECT c.id, {content p.{o.*}}, {copied_headers p},
 
 /// Kept as `sent`, never deleted: an open child needs its parent.
 const EXPAND: &str = "
-UPDATE JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CHARACTER SET ascii PATH '$[1]')) s
+UPDATE JSON_TABLE(?, '$[*]' COLUMNS (sequence BIGINT PATH '$[0]', id CHAR(36) CHARACTER SET ascii PATH '$[1]',
+                                     note TEXT CHARACTER SET utf8mb4 PATH '$[2]')) s
   {by_position}
-   SET o.{o.state} = 'sent', o.{o.last_error} = ?, o.{o.crashes} = 0, o.{o.updated_at} = UTC_TIMESTAMP(6),
+   SET o.{o.state} = 'sent', o.{o.last_error} = s.note, o.{o.crashes} = 0, o.{o.updated_at} = UTC_TIMESTAMP(6),
        o.{o.claimed_at} = NULL, o.{o.claim_token} = NULL, o.{o.lease_expires_at} = NULL";
 
 impl MysqlStore {
@@ -64,7 +65,7 @@ impl MysqlStore {
             match &routing.to {
                 Destinations::One(destination) => routed.push(json!([sequence, id, destination])),
                 Destinations::Each(each) => {
-                    parents.push(json!([sequence, id]));
+                    parents.push(json!([sequence, id, ExpansionNote::of(each).to_string()]));
                     let stored = Child::stored(each, self.deletes_sent());
                     children.extend(
                         stored.map(|child| json!([sequence, id, child.id, child.destination, child.last_error()])),
@@ -79,7 +80,7 @@ impl MysqlStore {
             tx.write(&self.sql(CHILDREN), Args::new().bind(json(&children)?)).await?;
         }
         if !parents.is_empty() {
-            tx.write(&self.sql(EXPAND), Args::new().bind(json(&parents)?).bind(EXPANDED)).await?;
+            tx.write(&self.sql(EXPAND), Args::new().bind(json(&parents)?)).await?;
         }
         self.lock_fence(tx, fence).await?;
         Ok(rows.iter().map(|routing| routing.position.id).filter(|id| !found.contains_key(id)).collect())

@@ -2,6 +2,7 @@
 
 mod broken;
 mod claim;
+mod moves;
 pub(crate) mod poll;
 pub(crate) mod read;
 mod route;
@@ -14,7 +15,7 @@ use queuebox_core::{
     message::{Position, RowVersion},
     ports::{
         Fence, Outbox,
-        outbox::{OutboxBacklog, Polled, Read, Recovered, Routing, Settle, Writers},
+        outbox::{Move, OutboxBacklog, Polled, Read, Recovered, Routing, Settle, Writers},
         schema::Schema,
     },
 };
@@ -93,6 +94,11 @@ impl Outbox for PostgresStore {
     async fn route(&self, fence: &Fence, rows: &[Routing]) -> Result<Vec<Uuid>, Fault> {
         queuebox_sql::refresh::find_new_columns(self).await?;
         Ok(self.route_rows(fence, rows).await?)
+    }
+
+    async fn move_copies(&self, fence: &Fence, moves: &[Move]) -> Result<Vec<Uuid>, Fault> {
+        queuebox_sql::refresh::find_new_columns(self).await?;
+        Ok(self.move_rows(fence, moves).await?)
     }
 
     async fn outbox_backlog(&self, bound: u64) -> Result<OutboxBacklog, Fault> {

@@ -2,7 +2,7 @@
 
 use queuebox_core::{
     Uuid,
-    message::EXPANDED,
+    expansion::ExpansionNote,
     ports::{
         Fence,
         outbox::{Child, Destinations, Routing},
@@ -16,8 +16,8 @@ use crate::{PostgresStore, db::Args, error::Error, values::Ticks};
 /// A row with one destination keeps its state and its version, so that it is found again. `destination` is null for rows with several.
 const ROUTE: &str = "
 {fence}, routing AS MATERIALIZED (
-    SELECT * FROM unnest($3::uuid[], $4::boolean[], $5::integer[], $6::timestamptz[], $7::text[])
-                  AS s(id, claimed, attempt, scheduled_at, destination)
+    SELECT * FROM unnest($3::uuid[], $4::boolean[], $5::integer[], $6::timestamptz[], $7::text[], $11::text[])
+                  AS s(id, claimed, attempt, scheduled_at, destination, note)
 ), routed AS (
     UPDATE {outbox} o
        SET {o.destination} = s.destination, {o.updated_at} = clock_timestamp()
@@ -26,7 +26,7 @@ const ROUTE: &str = "
     RETURNING o.{o.id} AS id
 ), parent AS (
     UPDATE {outbox} o
-       SET {o.state} = 'sent', {o.updated_at} = clock_timestamp(), {o.last_error} = $11::text, {o.crashes} = 0,
+       SET {o.state} = 'sent', {o.updated_at} = clock_timestamp(), {o.last_error} = s.note, {o.crashes} = 0,
            {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
       FROM routing s
      WHERE s.destination IS NULL AND EXISTS (SELECT FROM fence){condition}
@@ -47,16 +47,18 @@ impl PostgresStore {
         let mut rows: Vec<&Routing> = rows.iter().collect();
         rows.sort_by_key(|routing| routing.position);
         let mut children = Vec::new();
-        let mut destinations = Vec::with_capacity(rows.len());
+        let (mut destinations, mut notes) = (Vec::with_capacity(rows.len()), Vec::with_capacity(rows.len()));
         for routing in &rows {
-            destinations.push(match &routing.to {
-                Destinations::One(destination) => Some(destination.as_str()),
+            let (destination, note) = match &routing.to {
+                Destinations::One(destination) => (Some(destination.as_str()), None),
                 Destinations::Each(each) => {
                     let stored = Child::stored(each, self.deletes_sent());
                     children.extend(stored.map(|child| (routing.position.id, child)));
-                    None
+                    (None, Some(ExpansionNote::of(each).to_string()))
                 }
-            });
+            };
+            destinations.push(destination);
+            notes.push(note);
         }
         let args = Args::new()
             .bind(fence.worker.as_str())
@@ -69,7 +71,7 @@ impl PostgresStore {
             .bind(children.iter().map(|(parent, _)| *parent).collect::<Vec<_>>())
             .bind(children.iter().map(|(_, child)| child.id).collect::<Vec<_>>())
             .bind(children.iter().map(|(_, child)| child.destination.as_str()).collect::<Vec<_>>())
-            .bind(EXPANDED)
+            .bind(notes)
             .bind(children.iter().map(|(_, child)| child.last_error()).collect::<Vec<_>>());
         let done = fenced_ids(&self.db.rows(&self.fenced(ROUTE), args).await?)?;
         let done: std::collections::HashSet<Uuid> = done.into_iter().collect();

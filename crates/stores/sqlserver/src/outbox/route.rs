@@ -2,7 +2,7 @@
 
 use queuebox_core::{
     Uuid,
-    message::EXPANDED,
+    expansion::ExpansionNote,
     ports::{
         Fence,
         outbox::{Child, Destinations, Routing},
@@ -36,9 +36,9 @@ SELECT c.id, {content p.{o.*}}, {copied_headers p},
   JOIN {outbox} p WITH (FORCESEEK) ON p.{o.id} = c.parent;
 SET IDENTITY_INSERT {outbox} OFF; --if identity
 UPDATE o
-   SET {o.state} = N'sent', {o.last_error} = ?5, {o.crashes} = 0, {o.updated_at} = @now,
+   SET {o.state} = N'sent', {o.last_error} = {text s.note}, {o.crashes} = 0, {o.updated_at} = @now,
        {o.claimed_at} = NULL, {o.claim_token} = NULL, {o.lease_expires_at} = NULL
-  FROM {as_read , destination NVARCHAR(255) '$[5]'}
+  FROM {as_read , destination NVARCHAR(255) '$[5]', note NVARCHAR(4000) '$[6]'}
   JOIN @found f ON f.id = s.id
  WHERE s.destination IS NULL{planned};{commit}
 SELECT f.id FROM @found f";
@@ -51,10 +51,10 @@ impl SqlServerStore {
         for routing in &rows {
             let mut row = row_as_read(routing.position, routing.version);
             match &routing.to {
-                Destinations::One(destination) => row.push(json!(destination)),
+                // Without a null, Babelfish would give the row the element of the next one.
+                Destinations::One(destination) => row.extend([json!(destination), json!(null)]),
                 Destinations::Each(each) => {
-                    // Without this element, Babelfish would give the row the destination of the next one.
-                    row.push(json!(null));
+                    row.extend([json!(null), json!(ExpansionNote::of(each).to_string())]);
                     let stored = Child::stored(each, self.deletes_sent());
                     children.extend(
                         stored.map(|child| (routing.position.id, child.id, &child.destination, child.last_error())),
@@ -63,7 +63,7 @@ impl SqlServerStore {
             }
             list.push(row);
         }
-        let args = fence_args(fence).text(json(&list)?).text(json(&children)?).text(EXPANDED);
+        let args = fence_args(fence).text(json(&list)?).text(json(&children)?);
         let routed = ids(self.db.rows(&self.sql(ROUTE), args).await?)?;
         Ok(rows.iter().map(|routing| routing.position.id).filter(|id| !routed.contains(id)).collect())
     }

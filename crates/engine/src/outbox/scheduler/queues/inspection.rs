@@ -126,7 +126,9 @@ impl Queues {
                 _ if refused.contains(&row.position.id) || (has_refusals && !self.router_has_capacity()) => {
                     Reason::Database
                 }
-                Way::Nowhere | Way::Dropped | Way::Undecided if *has_outdated_routes => Reason::NewerRoutes,
+                Way::Nowhere | Way::Stranded | Way::Dropped | Way::Undecided if *has_outdated_routes => {
+                    Reason::NewerRoutes
+                }
                 _ if (0..self.outlets.len()).any(|to| self.would_take(to, has_refusals, now)) => Reason::None,
                 _ => Reason::Limit,
             };

@@ -1,5 +1,5 @@
-//! Rows whose route depends on a condition or has endpoints, and large ones for several destinations. The router loads each with its payload,
-//! and the dispatcher evaluates it.
+//! Rows whose route depends on a condition or has endpoints, stranded copies, and large rows for several destinations. The
+//! router loads each with its payload, and the dispatcher evaluates it.
 //!
 //! A row that is not routed holds its key at every destination, so evaluations may end in any order. A replayed row
 //! holds it only at its earlier destination. Decisions are therefore written in the order of their rows, except
@@ -8,9 +8,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use queuebox_core::{
-    LaneSet,
+    LaneSet, Uuid,
     message::{OutboxRow, Position},
-    ports::outbox::FoundRow,
+    ports::outbox::{FoundRow, Move},
 };
 use tokio::time::Instant;
 
@@ -36,8 +36,13 @@ pub enum Decision {
     Copies(Recipients),
     /// It is a dead letter with this error.
     Dead(String),
-    /// Its endpoints cannot be looked up now.
+    /// It is a stranded copy that has successors. `may_repeat` says that another destination which has left the route has had
+    /// the message, so a successor may be the same receiver.
+    Move { change: Box<Move>, may_repeat: bool },
+    /// Its endpoints or the other copies of its message cannot be looked up now.
     Postponed,
+    /// The row has changed since it was read.
+    Outdated,
 }
 
 /// A row from when it is found until its decision is to be written. It has a buffer in the router meanwhile.
@@ -104,10 +109,17 @@ impl Router {
         rows.filter(|row| lanes.contains(row.lane)).map(|row| row.position).collect()
     }
 
+    /// The undecided copies of one message.
+    pub fn undecided_copies(&self, parent_id: Uuid) -> Vec<Position> {
+        let rows = self.conditions.rows.values().map(|undecided| &undecided.row);
+        rows.filter(|row| row.parent_id == Some(parent_id)).map(|row| row.position).collect()
+    }
+
     /// Takes the row that was found at `position`, with its payload. Returns `None` if it needs no decision any more.
     pub fn begin_evaluation(&mut self, position: Position, row: Box<OutboxRow>) -> Option<Action> {
         let found = FoundRow::from(&*row);
-        let is_undecided = self.way_of(&found) == Way::Undecided || self.is_copied_first(&found);
+        let is_undecided =
+            matches!(self.way_of(&found), Way::Undecided | Way::Stranded) || self.is_copied_first(&found);
         if found.position != position || !is_undecided {
             return None;
         }
@@ -177,7 +189,9 @@ impl Router {
                 1 => 0,
                 several => several,
             },
-            Decision::Route(None) | Decision::Dead(_) | Decision::Postponed => 0,
+            // An update may write a whole row again.
+            Decision::Move { change, .. } => change.moved.len() + change.added.len(),
+            Decision::Route(None) | Decision::Dead(_) | Decision::Postponed | Decision::Outdated => 0,
         }
     }
 }

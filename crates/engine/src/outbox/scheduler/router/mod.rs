@@ -30,6 +30,7 @@ use crate::{
     config::RelayConfig,
     outbox::{
         copies::{self, SentBefore},
+        moves::without_successor,
         routing::{DROPPED_LATER, Routes, Way},
     },
 };
@@ -95,8 +96,8 @@ impl Router {
         };
         match self.way_of(row) {
             Way::One { destination, .. } => &*self.routes.names[destination] != Recipient::parse(to).name,
-            Way::Several { .. } | Way::Undecided => true,
-            // A worker with newer routes may have given this copy the new name of one of our destinations.
+            Way::Several { .. } | Way::Undecided | Way::Stranded => true,
+            // A worker with newer routes may have a route for this copy.
             Way::Nowhere => row.parent_id.is_some() && self.has_outdated_routes,
             Way::Dropped => false,
         }
@@ -107,7 +108,10 @@ impl Router {
         let way = match decision {
             Decision::Route(route) => Ok(route.map_or(Way::Undecided, |route| self.routes.of_route(route))),
             Decision::Dead(error) => Err(error),
-            Decision::Postponed => return None,
+            Decision::Postponed | Decision::Outdated => return None,
+            // A worker with newer routes can deliver the copy as it is.
+            Decision::Move { may_repeat: true, .. } if self.has_outdated_routes => Ok(Way::Stranded),
+            Decision::Move { change, .. } => return Some(Stage::Move(change)),
             Decision::Copies(recipients) => match recipients.columns().as_slice() {
                 [] if row.parent_id.is_some() => return Some(Stage::Settle(Outcome::NoSubscriber)),
                 [] if self.has_outdated_routes => Ok(Way::Dropped),
@@ -143,7 +147,9 @@ impl Router {
             }
             Ok(Way::Dropped) if row.parent_id.is_some() => dead(DeadCode::Cancelled.because(DROPPED_LATER)),
             Ok(Way::Dropped) => Stage::Drop(Outcome::Sent),
-            Ok(Way::Nowhere) => dead(no_route(&row.topic, row.parent_id.and(row.destination.as_deref()))),
+            Ok(Way::Nowhere | Way::Stranded) => {
+                dead(no_route(&row.topic, row.parent_id.and(row.destination.as_deref())))
+            }
             Ok(Way::Undecided) => dead(DeadCode::NoRoute.because(&format!(
                 "no condition of the routes for topic {:?} is true: add a route without `when`, which may have \
                  `drop: true`, and replay the message",
@@ -167,13 +173,13 @@ fn sent_before(row: &FoundRow, after_crash: LaneSet) -> SentBefore {
 }
 
 fn no_route(topic: &str, child_of: Option<&str>) -> String {
-    DeadCode::NoRoute.because(&match child_of {
-        Some(name) => format!(
-            "destination {name:?} is no longer in a route for topic {topic:?}: add it again, discard the message, or replay \
-             it with `--destination {} --to NAME`",
-            Recipient::parse(name).name
-        ),
-        None if topic.is_empty() => "the topic is empty: set one when you insert the message".to_owned(),
-        None => format!("no route matches topic {topic:?}: add a route and replay the message"),
-    })
+    match child_of {
+        Some(destination) => without_successor(topic, destination),
+        None if topic.is_empty() => {
+            DeadCode::NoRoute.because("the topic is empty: set one when you insert the message")
+        }
+        None => {
+            DeadCode::NoRoute.because(&format!("no route matches topic {topic:?}: add a route and replay the message"))
+        }
+    }
 }

@@ -10,7 +10,7 @@ mod room;
 use queuebox_core::{
     Lane, Uuid,
     message::{DROPPED, Position, RowVersion},
-    ports::outbox::{Destinations, Outcome, Read, Routing, Settle},
+    ports::outbox::{Destinations, Move, Outcome, Read, Routing, Settle},
 };
 
 pub use self::{
@@ -24,7 +24,7 @@ use crate::{config::RelayConfig, outbox::questions::Questions};
 #[expect(clippy::large_enum_variant, reason = "only two exist at a time, and most are polls")]
 pub enum Request {
     Claim(Vec<(Position, RowVersion)>),
-    Route(Vec<Routing>),
+    Route(Vec<Routing>, Vec<Move>),
     Poll(Vec<Settle>, Option<Read>),
 }
 
@@ -42,12 +42,13 @@ pub struct Statement {
 impl Statement {
     /// The messages must all be in the same stage.
     pub(super) fn new(started: &Messages, ids: Vec<Uuid>, read: Option<Read>, questions: Questions) -> Self {
-        let (mut claims, mut routings, mut settles) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut claims, mut routings, mut moves, mut settles) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for message in ids.iter().filter_map(|id| started.get(id)) {
             let (position, version) = (message.row.position, message.row.version);
             match &message.stage {
                 Stage::Claim => claims.push((position, version)),
                 Stage::Route(to) => routings.push(Routing { position, version, to: to.clone() }),
+                Stage::Move(change) => moves.push(Move::clone(change)),
                 Stage::Drop(_) => {
                     routings.push(Routing { position, version, to: Destinations::One(DROPPED.to_owned()) })
                 }
@@ -60,9 +61,9 @@ impl Statement {
                 Stage::Publish { .. } => {}
             }
         }
-        let request = match (claims.is_empty(), routings.is_empty()) {
+        let request = match (claims.is_empty(), routings.is_empty() && moves.is_empty()) {
             (false, _) => Request::Claim(claims),
-            (_, false) => Request::Route(routings),
+            (_, false) => Request::Route(routings, moves),
             _ => Request::Poll(settles, read),
         };
         Self { request, ids, questions, is_repeat: false }

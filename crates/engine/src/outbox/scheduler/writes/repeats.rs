@@ -42,7 +42,7 @@ impl Writes {
         self.room.long.take_if(|id| ids.contains(id));
         let at_once = |ids| FailedWrite { due_at: now, ids, is_refused: false };
         // Routing may fail for a reason that concerns only inserts. Outcomes must be written meanwhile.
-        if ids.is_empty() || !(fault.is_of_one_row() || matches!(request, Request::Route(_))) {
+        if ids.is_empty() || !(fault.is_of_one_row() || matches!(request, Request::Route(..))) {
             self.failed.extend((!ids.is_empty()).then(|| at_once(ids)));
             return WriteFailure::OfDatabase;
         }
@@ -54,7 +54,7 @@ impl Writes {
         }
         let action = match request {
             Request::Claim(_) => "claim it",
-            Request::Route(_) => "write its destinations",
+            Request::Route(..) => "write its destinations",
             Request::Poll(..) => "write its outcome",
         };
         WriteFailure::Refused { ids, action }

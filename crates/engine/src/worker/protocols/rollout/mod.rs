@@ -47,7 +47,6 @@ pub(super) struct Rollout {
     stored: Option<Verdict>,
     /// What it has found next to workers of other templates.
     takeovers: BTreeSet<Takeover>,
-    has_read_replacements: bool,
     /// What limits this worker until it has passed.
     pub terms: Terms,
     pub state: RolloutState,
@@ -69,7 +68,6 @@ impl Rollout {
             verdicts: options.template.as_ref().map(|template| Verdicts::new(&config, template)),
             stored: None,
             takeovers: BTreeSet::new(),
-            has_read_replacements: false,
             terms: Terms {
                 routes: RouteChange::new(config.clone()),
                 new_destinations: BTreeSet::new(),
@@ -120,21 +118,6 @@ impl Rollout {
         Ok(())
     }
 
-    /// Learns which destinations have replaced each other: at the start, and next to workers of another template.
-    pub async fn exchange_replacements(
-        &mut self,
-        store: &dyn Store,
-        own: &WorkerRecord,
-        peers: &Peers,
-    ) -> Result<(), Fault> {
-        let is_settled = self.has_read_replacements && peers.all().all(|it| it.has_template_of(own));
-        if own.rollout.template.is_some() && !is_settled {
-            takeovers::exchange(store, &self.config, &self.takeovers).await?;
-            self.has_read_replacements = true;
-        }
-        Ok(())
-    }
-
     /// Writes into the `new` record what this worker delivers and ends, and what it has yet to prove.
     pub fn report(
         &mut self,
@@ -158,8 +141,6 @@ impl Rollout {
             new.rollout.routes = self.terms.routes.digests(delivered.union(&endings.topics.current(now)));
             new.rollout.topics = &delivered - &unrouted;
             new.rollout.partly_routed_topics = &delivered & &unrouted;
-            let earlier = peers.running().filter(|it| !it.has_template_of(new));
-            self.takeovers.extend(earlier.flat_map(|it| takeovers::find(&self.config, it)));
         }
         self.unproven.mark(new, old, peers);
     }
@@ -169,6 +150,8 @@ impl Rollout {
         let mut results = attempts.endings.trial.take().unwrap_or_default();
         let twins = peers.all().filter(|it| it.has_template_of(own));
         results.used_routes.extend(twins.flat_map(|it| &it.rollout.used_routes));
+        let earlier = peers.running().filter(|it| !it.has_template_of(own));
+        self.takeovers.extend(earlier.flat_map(|it| takeovers::find(&self.config, it)));
         self.update_terms(peers);
         let of_new = self.takeovers.iter().filter(|it| self.terms.new_destinations.contains(&it.own));
         own.rollout.predecessors = of_new.map(|it| (it.own.clone(), it.theirs.clone())).collect();
