@@ -17,7 +17,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::addresses::UsualAddresses;
-use crate::output::{Output, print_json};
+use crate::output::{Output, print_exact, print_json};
 
 /// The arguments are wrong. Exit code 2.
 #[derive(Debug)]
@@ -338,7 +338,7 @@ pub fn convert(options: &ConvertOptions) -> anyhow::Result<()> {
         let problems = std::mem::take(&mut conversion.manifests.problems);
         return if problems.is_empty() { Ok(()) } else { bail!("{}", Problems(problems)) };
     }
-    outln!("{}", written.trim_end());
+    print_exact(&format!("{}\n", written.trim_end()));
     // The warnings are already among the notes.
     for note in &conversion.notes {
         eprintln!("note: {note}");
