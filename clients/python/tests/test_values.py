@@ -1,6 +1,7 @@
 """What applications put into messages."""
 
 import json
+from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -69,3 +70,31 @@ def test_what_would_be_published_wrongly_is_reported(shop: Shop) -> None:
     for payload in (django_shipments().model(order_id=1), [JsonText("1")]):
         with pytest.raises(TypeError, match="payload: "):
             publish(shop, OutboxMessage("a", payload))
+
+
+class Measurement(BaseModel):
+    values: Any
+
+
+@dataclass
+class WithoutFields:
+    def __init__(self) -> None:
+        self.order = 7
+
+
+@dataclass
+class Ping:
+    pass
+
+
+@only("django sqlite")
+def test_a_value_that_would_be_lost_is_refused(shop: Shop) -> None:
+    for value in (float("nan"), Decimal("NaN"), Measurement(values={"all": [float("inf")]})):
+        with pytest.raises(ValueError, match="JSON"):
+            publish(shop, OutboxMessage("a", {"order": value}))
+    with closing(done(7)) as forgotten_await:
+        for hollow in (forgotten_await, ValueError("no stock"), WithoutFields()):
+            with pytest.raises(TypeError, match="payload: cannot write"):
+                publish(shop, OutboxMessage("a", {"order": hollow}))
+    publish(shop, OutboxMessage("a", [Ping(), Measurement(values=[None, 1.5])]))
+    assert shop.sql("SELECT payload FROM outbox") == [('[{},{"values":[null,1.5]}]',)]

@@ -58,6 +58,8 @@ class Transaction[Tx](ABC):
 
 class Adapter[Tx](ABC):
     dialect: str
+    origin: object
+    """The pool, engine or alias that it was made from."""
     can_listen: bool
     connections: int | None = None
     """The size of the pool, if it has a limit."""

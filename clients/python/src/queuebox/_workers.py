@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable
-from contextlib import closing, suppress
+from contextlib import AbstractContextManager, closing, suppress
 from dataclasses import replace
 from typing import Any
 
@@ -15,6 +15,7 @@ from ._inbox import Inbox
 from ._mark import Naming
 from ._message import Message
 from ._options import Options
+from ._rivals import without_rival
 from ._threads import Threads
 
 
@@ -32,7 +33,8 @@ class InboxWorker[Tx]:
 
     def run(self, handler: Callable[[Message, Tx], object]) -> None:
         """Handles messages until `stop` is called and the running attempts have ended."""
-        self._run(handler, only_due=False)
+        with self._runner.without_rival(handler):
+            self._run(handler, only_due=False)
 
     def handle_due(self, handler: Callable[[Message, Tx], object]) -> int:
         """Handles messages until none is due, for tests. Returns their number, or raises the first failure."""
@@ -71,7 +73,8 @@ class AsyncInboxWorker[Tx]:
 
     async def run(self, handler: Callable[[Message, Tx], Awaitable[object]]) -> None:
         """Handles messages until `stop` is called or the task is cancelled, and the running attempts have ended."""
-        await self._runner.run(handler, None, only_due=False)
+        with self._runner.without_rival(handler):
+            await self._runner.run(handler, None, only_due=False)
 
     async def handle_due(self, handler: Callable[[Message, Tx], Awaitable[object]]) -> int:
         """Handles messages until none is due, for tests. Returns their number, or raises the first failure."""
@@ -107,6 +110,9 @@ class Runner:
         self._is_stopped = False
         self._naming = Naming()
         self._wake: Callable[[], object] | None = None
+
+    def without_rival(self, handler: Callable[..., object]) -> AbstractContextManager[None]:
+        return without_rival(self.adapter.origin, self._options, handler)
 
     async def run(self, handler: Handler, threads: Threads | None, *, only_due: bool) -> int:
         if self._wake:

@@ -121,6 +121,7 @@ class _AsyncTransaction(Transaction[AsyncConnection[Any]]):
 class _Adapter(Adapter[Connection[Any]]):
     def __init__(self, pool: ConnectionPool[Any]) -> None:
         self.dialect, self.can_listen, self.connections, self._pool = "postgresql", True, pool.max_size, pool
+        self.origin = pool
         watch_checks(pool, "_check")
         watch_pool(pool)
 
@@ -147,6 +148,7 @@ class _Adapter(Adapter[Connection[Any]]):
 class _AsyncAdapter(Adapter[AsyncConnection[Any]]):
     def __init__(self, pool: AsyncConnectionPool[Any]) -> None:
         self.dialect, self.can_listen, self.connections, self._pool = "postgresql", True, pool.max_size, pool
+        self.origin = pool
         watch_checks(pool, "_check")
         watch_pool(pool)
 

@@ -205,6 +205,7 @@ class _Adapter(Adapter[Any]):
         if isinstance(engine.pool, QueuePool) and (overflow := getattr(engine.pool, "_max_overflow", -1)) >= 0:
             self.connections = engine.pool.size() + overflow
         self._engine = engine
+        self.origin = engine
         watch_checks(engine.dialect, "do_ping")
         if not event.contains(engine, "before_cursor_execute", _check_statement):
             event.listen(engine, "before_cursor_execute", _check_statement)

@@ -140,6 +140,7 @@ class _Adapter(Adapter[BaseDatabaseWrapper]):
         if not settings["AUTOCOMMIT"]:
             raise ValueError("database: AUTOCOMMIT must be on, or atomic() commits nothing")
         self.dialect, self._using, self._thread = dialect_of(connections[using].vendor), using, threading.local()
+        self.origin = using
         self._driver = cast(Any, connections[using]).Database
         self.can_listen = self._driver.__name__ == "psycopg"
         self._pool = getattr(connections[using], "pool", None)
