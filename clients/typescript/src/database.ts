@@ -24,6 +24,8 @@ export interface Claim {
 export interface InboxDatabase<Tx> {
   /** How many transactions it can run at a time. */
   readonly maxConcurrency: number;
+  /** The pool or client that it was made from. Workers with the same one must have the same handler for a source. */
+  readonly origin?: object;
   /** The same database with the inbox of this schema. The option `schema` needs it. */
   inSchema?(schema: string): InboxDatabase<Tx>;
   /** The same database, whose `transaction` runs at this level. The option `isolation` needs it. */

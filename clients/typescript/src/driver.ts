@@ -18,6 +18,8 @@ import { deadline, endsWithin, inTime, startDeadline } from "./timeout.js";
 export type Transactions<Tx> = (work: (tx: Tx) => Promise<void>, timeoutMs: number, level?: IsolationLevel) => Promise<unknown>;
 
 export interface Driver<Tx> {
+  /** The pool or client of the application. */
+  origin: object;
   /** The size of the pool. */
   connections: number;
   /** Runs each statement in a transaction of its own. */
@@ -115,6 +117,7 @@ export function fromDriver<Tx>(driver: Driver<Tx>, schema?: string, isolation?: 
 
   return {
     // The worker needs one connection more than its handlers.
+    origin: driver.origin,
     maxConcurrency: driver.connections - 1,
     inSchema: (other) => fromDriver(driver, other, isolation),
     withIsolation: (level) => fromDriver(driver, schema, level),

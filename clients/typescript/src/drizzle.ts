@@ -32,6 +32,7 @@ export function fromDrizzle<Tx extends DrizzleDatabase>(database: DrizzlePool<Tx
   const postgres = property(database, "$client") as PostgresPool<PostgresSql>;
   const beginning = "unsafe" in postgres ? withClient(database, { begin: begin.bind(null, postgres) }) : database;
   return fromDriver<Tx>({
+    origin: postgres,
     connections,
     pool,
     ...("unsafe" in postgres ? postgresPool(postgres) : { innerPool: () => postgres }),

@@ -1,11 +1,17 @@
-/** Returns the headers as an object whose names match in any letter case. Senders and proxies spell them as they like. */
+/**
+ * Lets the names of these headers match in any letter case. Senders and proxies spell them as they like. Only the prototype is a
+ * proxy, because a proxy cannot be cloned for a worker thread.
+ */
 export function inAnyCase(headers: Record<string, string>): Record<string, string> {
-  const stored = (name: string | symbol): string | symbol =>
-    typeof name === "symbol" || name in headers ? name : (Object.keys(headers).find((it) => it.toLowerCase() === name.toLowerCase()) ?? name);
-  return new Proxy(headers, {
-    get: (_, name) => Reflect.get(headers, stored(name)),
-    has: (_, name) => Reflect.has(headers, stored(name)),
-    set: (_, name, value) => Reflect.set(headers, stored(name), value),
-    deleteProperty: (_, name) => Reflect.deleteProperty(headers, stored(name)),
+  const stored = (name: string | symbol): string | undefined =>
+    typeof name === "symbol" || name in Object.prototype ? undefined : Object.keys(headers).find((it) => it.toLowerCase() === name.toLowerCase());
+  const otherSpellings = new Proxy(Object.prototype, {
+    get(usual, name, receiver): unknown {
+      const found = stored(name);
+      return found === undefined ? Reflect.get(usual, name, receiver) : headers[found];
+    },
+    has: (usual, name) => name in usual || stored(name) !== undefined,
+    set: (usual, name, value, receiver) => Reflect.set(usual, stored(name) ?? name, value, receiver),
   });
+  return Object.setPrototypeOf(headers, otherSpellings);
 }

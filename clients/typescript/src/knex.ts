@@ -33,6 +33,7 @@ export function fromKnex<Tx extends KnexClient>(knex: KnexPool<Tx>): InboxDataba
   const pool = knexSession(knex);
   const config = (isolationLevel?: IsolationLevel): object => (isolationLevel ? { isolationLevel } : {});
   return fromDriver<Tx>({
+    origin: knex,
     connections: Number(property(knex.client, "pool", "max") ?? 10),
     pool,
     innerPool: () => property(knex.client, "pool"),

@@ -35,6 +35,7 @@ export function fromKysely<Tx extends KyselyDatabase>(database: KyselyPool<Tx>, 
   const transactions = (on: KyselyPool<Tx>): Transactions<Tx> => (work, _, level) =>
     (level ? on.transaction().setIsolationLevel(level) : on.transaction()).execute(work);
   return fromDriver<Tx>({
+    origin: pool,
     connections,
     pool: session,
     innerPool: () => pool,

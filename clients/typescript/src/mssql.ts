@@ -29,6 +29,7 @@ interface MssqlPool<Tx> {
 export function fromMssql<Tx extends MssqlTransaction>(pool: MssqlPool<Tx>): InboxDatabase<Tx> {
   ignoreErrorEvents(pool);
   return fromDriver<Tx>({
+    origin: pool,
     connections: Number(property(pool, "config", "pool", "max") ?? 10),
     pool: mssqlSession(pool),
     innerPool: () => property(pool, "pool"),

@@ -30,7 +30,7 @@ interface MysqlPool<Connection> {
 
 /** The inbox in MySQL or MariaDB, through a pool of `mysql2/promise`. */
 export function fromMysql<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connection>): InboxDatabase<Connection> {
-  return inbox(pool);
+  return { ...inbox(pool), origin: pool };
 }
 
 function inbox<Connection extends MysqlPoolConnection>(pool: MysqlPool<Connection>, schema?: string, isolation?: IsolationLevel): InboxDatabase<Connection> {

@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { type DrizzleDatabase, drizzleDialect, drizzlePoolSize, drizzleSession } from "./drizzle.js";
+import { refuseUnknown } from "./fields.js";
 import { original } from "./gate.js";
 import { toJson } from "./json.js";
 import { type KnexClient, knexSession } from "./knex.js";
@@ -54,6 +55,9 @@ export const TOMBSTONE = "tombstone";
 type WithAnyKey<Message> = Omit<Message, "key"> & { key?: string | number | bigint };
 type AnyMessage = WithAnyKey<OutboxMessage> | WithAnyKey<BinaryOutboxMessage> | WithAnyKey<OutboxTombstone>;
 
+const CONTENT = ["payload", "payloadBytes", "contentType", "tombstone"];
+const FIELDS = ["topic", ...CONTENT, "key", "headers", "scheduledAt", "maxAttempts", "id", "traceParent", "schema"];
+
 /** An open transaction of `pg`, postgres.js, `mysql2/promise`, `node:sqlite`, `mssql`, Prisma, Drizzle, Knex or Kysely. */
 export type OutboxTransaction =
   | PgClient
@@ -70,7 +74,9 @@ export type OutboxTransaction =
 export async function publish(tx: OutboxTransaction, message: AnyMessage): Promise<string> {
   const writer = writerOf(tx);
   const { dialect, execute, needsCasts } = writer;
+  refuseUnknown(message, FIELDS);
   if (!message.topic) throw new TypeError("topic: required");
+  if (typeof message.topic !== "string") throw new TypeError("topic: must be a string");
   const content = contentOf(message);
   const pending = storableTraceParent(original(tx), writer, message.schema);
   const current = pending && (await pending);
@@ -83,8 +89,8 @@ export async function publish(tx: OutboxTransaction, message: AnyMessage): Promi
     id,
     topic: message.topic,
     ...content,
-    key: typeof message.key === "number" || typeof message.key === "bigint" ? String(message.key) : message.key,
-    headers: message.headers && JSON.stringify(message.headers),
+    key: keyOf(message),
+    headers: message.headers && toJson(message.headers, "headers"),
     scheduled_at: hasZone ? time : time?.replace("T", " ").replace("Z", ""),
     max_attempts: message.maxAttempts,
     trace_parent: message.traceParent ?? current,
@@ -101,6 +107,13 @@ export async function publish(tx: OutboxTransaction, message: AnyMessage): Promi
   const sql = `INSERT INTO ${tableName(dialect, message.schema, "outbox")} (${names}) VALUES (${places})`;
   await execute(sql, columns.map(([, value]) => (isEncoded(value) ? Buffer.from(value).toString("base64") : value)));
   return id;
+}
+
+/** A driver would write any object, such as a promise, as a text that the keys of other messages have too. */
+function keyOf({ key }: AnyMessage): string | undefined {
+  if (key === undefined || key === null) return undefined;
+  if (typeof key === "string" || typeof key === "bigint" || Number.isFinite(key)) return String(key);
+  throw new TypeError("key: must be a string, a finite number or a bigint");
 }
 
 /** The columns of the payload. Only messages that need the newer ones name them. */

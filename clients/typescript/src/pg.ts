@@ -34,7 +34,7 @@ type ClientOf<Pool> = Pool extends { connect: { (): Promise<infer Client>; (call
 export function fromPg<Pool extends PgPool>(pool: Pool): InboxDatabase<ClientOf<Pool>> {
   // The pool replaces an idle connection that breaks. Without a listener, the event would end the process.
   pool.on("error", ignore);
-  return inbox(pool);
+  return { ...inbox<ClientOf<Pool>>(pool), origin: pool };
 }
 
 function inbox<Tx>(pool: PgPool, schema?: string, isolation?: IsolationLevel): InboxDatabase<Tx> {

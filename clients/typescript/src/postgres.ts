@@ -25,6 +25,7 @@ export interface PostgresPool<Tx> extends PostgresSql {
 /** The inbox in PostgreSQL, through postgres.js (the package `postgres`). */
 export function fromPostgres<Tx extends PostgresSql>(sql: PostgresPool<Tx>): InboxDatabase<Tx> {
   return fromDriver<Tx>({
+    origin: sql,
     connections: sql.options.max,
     ...postgresPool(sql),
     sharedPool: () => sql,

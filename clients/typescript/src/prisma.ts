@@ -2,6 +2,7 @@ import type { EventEmitter } from "node:events";
 
 import type { InboxDatabase } from "./database.js";
 import { type Driver, fromDriver, type Transactions } from "./driver.js";
+import { refuseUnknown } from "./fields.js";
 import { type Gate, refusal } from "./gate.js";
 import { dialectOf, numberParameters, property, type Row, type Session, type Value } from "./session.js";
 import { NO_TIMEOUT_MS } from "./timeout.js";
@@ -27,8 +28,10 @@ interface PrismaPool<Tx> extends PrismaClient {
  */
 export function fromPrisma<Tx extends PrismaClient>(
   prisma: PrismaPool<Tx>,
-  { connections = 10 }: { connections?: number } = {},
+  options: { connections?: number } = {},
 ): InboxDatabase<Tx> {
+  refuseUnknown(options, ["connections"]);
+  const { connections = 10 } = options;
   if (!Number.isInteger(connections) || connections < 2) {
     throw new RangeError(`connections: invalid value ${connections}: must be a whole number of at least 2`);
   }
@@ -37,6 +40,7 @@ export function fromPrisma<Tx extends PrismaClient>(
   const transaction: Transactions<Tx> = (work, maxWait, level) =>
     prisma.$transaction(work, { maxWait, timeout: NO_TIMEOUT_MS, ...(level && { isolationLevel: LEVELS[level] }) });
   return fromDriver<Tx>({
+    origin: prisma,
     connections,
     pool,
     ...findPool(prisma),

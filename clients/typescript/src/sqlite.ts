@@ -19,7 +19,7 @@ export interface SqliteDatabase {
  * handler waits would be part of the handler's transaction.
  */
 export function fromSqlite<Database extends SqliteDatabase>(database: Database): InboxDatabase<Database> {
-  return inbox(database);
+  return { ...inbox(database), origin: database };
 }
 
 export function sqliteSession(database: SqliteDatabase): Session {

@@ -1,6 +1,8 @@
 import { randomUUID } from "node:crypto";
 
-import { fromJson, toJson } from "./json.js";
+import { refuseUnknown } from "./fields.js";
+import { toJson } from "./json.js";
+import { parseJson } from "./numbers.js";
 import { type OutboxTransaction, TOMBSTONE, type Writer, writerOf } from "./outbox.js";
 import type { Row } from "./session.js";
 import { tableName } from "./statements.js";
@@ -55,11 +57,12 @@ export class TestTables {
 
   /** Inserts a message. The worker's `handleDue` then runs your handler. */
   async receive(message: ReceivedMessage): Promise<void> {
+    refuseUnknown(message, ["source", "payload", "idempotencyKey", "aggregateId", "eventType", "headers"]);
     const { source, payload, idempotencyKey = randomUUID(), aggregateId = "", eventType = "", headers = {} } = message;
     const json = this.#session.dialect === "postgresql" ? "CAST(CAST(? AS text) AS jsonb)" : "?";
     const sql = `INSERT INTO inbox (consumption, source, idempotency_key, aggregate_id, event_type, payload, headers)
       VALUES ('pull', ?, ?, NULLIF(?, ''), NULLIF(?, ''), ${json}, ${json})`;
-    await this.#session.execute(this.#qualify(sql), [source, idempotencyKey, aggregateId, eventType, toJson(payload), toJson(headers)]);
+    await this.#session.execute(this.#qualify(sql), [source, idempotencyKey, aggregateId, eventType, toJson(payload), toJson(headers, "headers")]);
   }
 
   /** Lists the outbox in order. */
@@ -80,7 +83,7 @@ export class TestTables {
 function decode(row: Row): PublishedMessage {
   const [topic, key, payload, headers, hex, contentType] = Object.values(row) as [string, string | null, string, string, string | null, string | null];
   const message = { topic, ...(key !== null && { key }), ...(headers !== "{}" && { headers: JSON.parse(headers) }) };
-  if (hex === null) return { ...message, payload: fromJson(payload) };
+  if (hex === null) return { ...message, payload: parseJson(payload).value };
   if (!contentType || contentType === TOMBSTONE) return { ...message, tombstone: true };
   return { ...message, payloadBytes: new Uint8Array(Buffer.from(hex, "hex")), contentType };
 }

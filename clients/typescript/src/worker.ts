@@ -1,17 +1,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Claim, InboxDatabase, Parameters, Statement } from "./database.js";
+import { refuseUnknown } from "./fields.js";
 import { TransactionEndedError } from "./guard.js";
 import { inAnyCase } from "./headers.js";
 import { Conflicts, EarlySnapshotError, ISOLATION_LEVELS, type IsolationLevel, Naming, RENEWAL_ADVICE, SERIALIZATION_FAILURE } from "./isolation.js";
-import { fromJson } from "./json.js";
+import { toJson } from "./json.js";
 import { Lease } from "./lease.js";
 import { keepListening } from "./listen.js";
+import { parseJson, whileHandling } from "./numbers.js";
 import { untraced } from "./opentelemetry.js";
 import { Pace } from "./pace.js";
 import { type Attempt, Places } from "./places.js";
 import { isAboutStatementName, POOLER_ADVICE } from "./prepared.js";
 import { describeError, redact } from "./redact.js";
+import { withoutRival } from "./rivals.js";
 import { mentions } from "./session.js";
 import { isSuspect, POSTPONE_MS, QuietPeriod } from "./suspects.js";
 import { inTime, TimeoutError } from "./timeout.js";
@@ -118,6 +121,7 @@ interface Tally {
 /** Handles the messages of one source. */
 export class InboxWorker<Tx> {
   readonly #database: InboxDatabase<Tx>;
+  readonly #origin: object;
   readonly #options: Resolved;
   /** The health check of each call that is running. */
   readonly #checks = new Set<() => string | undefined>();
@@ -129,15 +133,17 @@ export class InboxWorker<Tx> {
     const { schema, isolation } = options;
     if (schema !== undefined && !database.inSchema) throw new TypeError("schema: this database has no `inSchema`");
     this.#database = schema === undefined ? database : database.inSchema!(schema);
+    this.#origin = database.origin ?? database;
     this.#options = resolve(options, database.maxConcurrency);
     if (isolation === undefined) return;
     if (!this.#database.withIsolation) throw new TypeError("isolation: this database has no `withIsolation`");
     this.#database = this.#database.withIsolation(isolation);
   }
 
-  /** Handles messages until `stop` is aborted and the running attempts have ended. */
+  /** Handles messages until `stop` is aborted and the running attempts have ended. It fails if the source has another handler. */
   async run<Payload = any>(handler: InboxHandler<Tx, Payload>, stop?: AbortSignal): Promise<void> {
-    await this.#work(handler, stop);
+    const { source, schema } = this.#options;
+    await withoutRival({ origin: this.#origin, source, schema, code: String(handler) }, () => this.#work(handler, stop));
   }
 
   /**
@@ -331,8 +337,9 @@ export class InboxWorker<Tx> {
       this.#log(`message ${row.id}: cancelling a handler at its time limit`);
     };
     try {
-      const message = decode(row);
-      const call = async (tx: Tx): Promise<void> => handler(message, tx, signal);
+      const payload = parseJson(row.payload as string);
+      const message = decode(row, payload.value);
+      const call = async (tx: Tx): Promise<void> => whileHandling(payload, () => handler(message, tx, signal));
       const work = async (tx: Tx, complete: (parameters: Parameters) => Promise<number>) => {
         if (handlerTimeoutMs) timer = setTimeout(timeOut, handlerTimeoutMs, handlerTimeoutMs);
         try {
@@ -425,20 +432,19 @@ export class InboxWorker<Tx> {
   }
 }
 
-function decode(row: Row): InboxMessage {
+function decode(row: Row, payload: unknown): InboxMessage {
   const text = (column: string) => (row[column] ?? null) as string | null;
-  const payloadText = text("payload")!;
-  const headers = Object.entries(fromJson(text("headers")!) as Record<string, unknown>)
+  const headers = Object.entries(parseJson(text("headers")!).value as Record<string, unknown>)
     .filter(([, value]) => value !== null)
-    .map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]);
+    .map(([name, value]) => [name, typeof value === "string" ? value : toJson(value)]);
   return {
     id: row.id,
     source: text("source")!,
     idempotencyKey: text("idempotency_key")!,
     aggregateId: text("aggregate_id"),
     eventType: text("event_type"),
-    payload: fromJson(payloadText),
-    payloadText,
+    payload,
+    payloadText: text("payload")!,
     headers: inAnyCase(Object.fromEntries(headers)),
     correlationId: text("correlation_id"),
     traceParent: text("trace_parent"),
@@ -466,7 +472,7 @@ type Resolved = InboxOptions & Required<Omit<InboxOptions, "schema" | "handlerTi
 /** Fills in the defaults. A bad option is an error that names it. */
 function resolve(options: InboxOptions, concurrencyLimit: number): Resolved {
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  const resolved: Resolved = {
+  const defaults = {
     source: "",
     keepOrder: true,
     waitForDeadLetters: false,
@@ -478,8 +484,9 @@ function resolve(options: InboxOptions, concurrencyLimit: number): Resolved {
     leaseMs: 30_000,
     shutdownGraceMs: 20_000,
     log: console.error,
-    ...Object.fromEntries(given),
   };
+  refuseUnknown(options, [...Object.keys(defaults), "schema", "handlerTimeoutMs", "isolation", "tracer"]);
+  const resolved: Resolved = { ...defaults, ...Object.fromEntries(given) };
   if (typeof resolved.source !== "string" || !resolved.source.trim()) throw new TypeError("source: required");
   for (const name of ["keepOrder", "waitForDeadLetters", "listen"] as const) {
     if (typeof resolved[name] !== "boolean") throw new TypeError(`${name}: must be true or false`);
