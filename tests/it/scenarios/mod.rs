@@ -77,6 +77,8 @@ mod diff;
 #[cfg(feature = "all")]
 mod doctor;
 #[cfg(feature = "all")]
+mod encodings;
+#[cfg(feature = "all")]
 mod endings;
 #[cfg(feature = "all")]
 mod endpoint_console;

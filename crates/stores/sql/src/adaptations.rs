@@ -201,9 +201,12 @@ pub async fn poll(
             polled => return polled,
         };
         // A character set or a constraint may have refused the text.
-        let plain = with_errors(&settles, |error| error.chars().filter(char::is_ascii).take(SHORT_ERROR).collect());
+        let plain = with_errors(&settles, |error| match error.is_ascii() {
+            true => error[..error.len().min(SHORT_ERROR)].into(),
+            false => error.replace(|character: char| !character.is_ascii(), "?").into(),
+        });
         let Cow::Owned(mut plain) = plain else { return Err(fault) };
-        tracing::debug!(%fault, "cannot write an outcome, retrying with a short error");
+        tracing::debug!(%fault, "cannot write an outcome, retrying with a plainer error");
         plain.iter_mut().for_each(|settle| settle.failed_attempt = None);
         settles = Cow::Owned(plain);
     }
