@@ -131,6 +131,19 @@ async fn github_delivery_repeat_is_one_row(kind: Kind) {
     world.finish().await;
 }
 
+#[tokio::test]
+async fn large_github_event_is_delivered_by_default_on_sqlite() {
+    let world = github(World::on(Kind::Sqlite).await);
+    let worker = world.start().await;
+    let body = json!({ "commits": "c".repeat(1_200_000) }).to_string();
+    let signature = github_signature(&body);
+    let headers = [("x-github-delivery", "d"), ("x-github-event", "push"), ("x-hub-signature-256", signature.as_str())];
+    worker.post_with("github", &headers, body.clone()).await.accepted();
+    world.db.wait_states("outbox", &[("sent", 1)]).await;
+    assert!(world.receiver.requests()[0].text() == body);
+    world.finish().await;
+}
+
 async fn github_same_body_two_deliveries(kind: Kind) {
     let world = github(quiet(World::on(kind).await));
     let worker = world.start().await;
