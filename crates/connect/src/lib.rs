@@ -15,6 +15,6 @@ pub use attributes::message_attributes;
 pub use health::Health;
 pub use inbox::{admit_through_outage, inbox_outage, not_stored, until_writable};
 pub use message_id::{MessageId, MessageIds};
-pub use outages::locate_outage;
+pub use outages::{CONNECTION_LOST, locate_outage};
 pub use session::{Caller, NoSession, Reconnecting, Session};
 pub use source::{End, Receive, STOP_GRACE, run_source};

@@ -79,13 +79,13 @@ mod kafka_and_nats_delivery {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unroutable_is_a_failure_on_mysql() {
+async fn unroutable_message_waits_for_its_binding_on_mysql() {
     let line = Broker::shared(BrokerKind::RabbitMq).await.line().await;
     line.unbind("#").await;
     line.bind("ok.*").await;
     let world = sending_to(Kind::Mysql, &line).await;
     let worker = world.start().await;
-    let row = |n: i64| OutboxRow::new(if n % 2 == 1 { "ok.row" } else { "no.row" }, n).max_attempts(1000);
+    let row = |n: i64| OutboxRow::new(if n % 2 == 1 { "ok.row" } else { "no.row" }, n).max_attempts(1);
     world.db.insert_all((1..=20).map(row)).await;
     let failed = "SELECT count(*) AS n FROM outbox WHERE topic = 'no.row' AND state = 'pending' AND attempt > 0";
     world.db.wait_row(failed, |row| number(row, "n") == 10).await;
@@ -120,7 +120,7 @@ async fn broker_down_spends_no_attempt_on_mysql(kind: BrokerKind) {
     let worker = world.start().await;
     let first = world.db.insert(OutboxRow::new("order", 0)).await;
     world.db.wait_outbox(&first, "sent").await;
-    // A killed RabbitMQ can come back without a route to a new queue. It then returns the messages, which costs attempts.
+    // A killed RabbitMQ can come back without a route to a new queue. It then returns the messages, which costs an attempt.
     match kind {
         BrokerKind::RabbitMq => broker.stop().await,
         BrokerKind::Kafka | BrokerKind::Nats => broker.kill9().await,

@@ -212,6 +212,7 @@ async fn rabbitmq_4_2() {
     assert_eq!((arrived.len(), arrived[0].header("x-kept")), (1, "yes"));
     outlet.unbind("#").await;
     let unroutable = world.db.insert(OutboxRow::new("order", 1).max_attempts(1)).await;
-    world.db.wait_outbox(&unroutable, "dead").await;
+    let returned = format!("SELECT state, attempt FROM outbox WHERE id = '{unroutable}'");
+    assert_eq!(world.db.wait_row(&returned, |row| row["attempt"] == 1).await["state"], "pending");
     world.finish().await;
 }

@@ -68,11 +68,8 @@ impl Error {
             code if code.contains("Throttl") || code == "OverLimit" => Kind::Throttled,
             "AccessDenied" | "AuthorizationError" | "NotAuthorized" | "OptInRequired" => Kind::Denied,
             code if code.starts_with("KMS") || code.starts_with("Kms") => Kind::Denied,
-            "InvalidMessageContents"
-            | "BatchRequestTooLong"
-            | "InvalidParameterValue"
-            | "InvalidParameter"
-            | "ParameterValueInvalid" => Kind::Invalid,
+            "InvalidMessageContents" | "BatchRequestTooLong" | "ParameterValueInvalid" => Kind::Invalid,
+            "InvalidParameterValue" | "InvalidParameter" if message.is_some_and(is_about_content) => Kind::Invalid,
             _ => otherwise,
         };
         // After a wrong signature AWS repeats the request, with its session token, in further lines.
@@ -88,6 +85,7 @@ impl Error {
             SdkError::ServiceError(failure) => {
                 let status = failure.raw().status().as_u16();
                 let otherwise = match status {
+                    413 => Kind::Invalid,
                     429 => Kind::Throttled,
                     500.. => Kind::Failed,
                     401 | 403 => Kind::Denied,
@@ -137,12 +135,20 @@ impl Error {
             let code = self.code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
             fault = fault.summarized(format!("{target} {what}{code}"));
         }
-        fault.is_outage = class == Class::Ambiguous;
         if matches!(class, Class::Transient | Class::Ambiguous) {
+            fault.is_outage = true;
             fault.signal = queuebox_core::Signal::FailedTogether;
         }
         fault
     }
+}
+
+/// Whether the reason of an invalid parameter names the body, the attributes or the size of a message. The same codes
+/// also say that a parameter does not suit the settings of the queue or topic.
+fn is_about_content(reason: &str) -> bool {
+    const WORDS: [&str; 6] = ["attribute", "message body", "messagebody", "empty message", "shorter than", "too long"];
+    let reason = reason.to_ascii_lowercase();
+    WORDS.iter().any(|words| reason.contains(words))
 }
 
 impl From<NoSession> for Error {

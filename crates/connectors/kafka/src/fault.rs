@@ -3,6 +3,7 @@
 //! [`KafkaFault`] says what happened. Only [`classify`] decides what that means. The README of this crate has the
 //! table.
 
+use queuebox_connect::CONNECTION_LOST;
 use queuebox_core::{Class, Fault, FaultCode, redact::redact, template::MissingValue};
 use rdkafka::{error::KafkaError, types::RDKafkaErrorCode};
 
@@ -97,6 +98,14 @@ pub enum KafkaFault {
         /// As reported by the client library.
         reason: String,
     },
+    /// The broker has responded with an error, and may have stored the message all the same.
+    #[error("the broker did not confirm the message for topic {topic:?}: {reason}")]
+    Failed {
+        /// Rendered topic.
+        topic: String,
+        /// As reported by the client library.
+        reason: String,
+    },
     /// No response in time, after the message was handed over.
     #[error("no acknowledgement for topic {topic:?} within {waited_ms} ms")]
     TimedOut {
@@ -138,6 +147,7 @@ fn summary(fault: &KafkaFault) -> Option<String> {
         }
         F::Rejected { reason, .. } => format!("the broker did not store the message: {reason}"),
         F::Unstorable { reason, .. } => format!("the broker refuses this message: {reason}"),
+        F::Failed { reason, .. } => format!("the broker did not confirm the message: {reason}"),
         F::TimedOut { waited_ms, .. } => format!("no acknowledgement within {waited_ms} ms"),
         F::Lost { reason, .. } => format!("no acknowledgement: {reason}"),
         F::TopicMissing { declared: true, .. } | F::NotAuthorized { declared: true, .. } => return None,
@@ -165,14 +175,15 @@ pub fn classify(fault: &KafkaFault) -> Fault {
         F::Rejected { .. } => (Class::Transient, FaultCode::Other("rejected")),
         F::Unstorable { .. } => (Class::Refused, FaultCode::Other("unstorable")),
         F::TimedOut { .. } => (Class::Ambiguous, FaultCode::Timeout),
-        F::Lost { .. } => (Class::Ambiguous, FaultCode::Other("connection_lost")),
+        F::Failed { .. } => (Class::Ambiguous, FaultCode::Other("broker_error")),
+        F::Lost { .. } => (Class::Ambiguous, CONNECTION_LOST),
         F::Closed => (Class::NotConnected, FaultCode::Other("closed")),
     };
     let mut answer = Fault::new(class, code, redact(&fault.to_string()));
     if let Some(summary) = summary(fault) {
         answer = answer.summarized(redact(&summary));
     }
-    if matches!(fault, F::Rejected { .. } | F::TimedOut { .. } | F::Lost { .. }) {
+    if matches!(fault, F::Rejected { .. } | F::Failed { .. } | F::TimedOut { .. } | F::Lost { .. }) {
         answer.signal = queuebox_core::Signal::FailedTogether;
     }
     answer
@@ -215,7 +226,7 @@ impl Undelivered {
     }
 
     /// The partition would have stored no other record either.
-    pub(crate) fn is_outage(self) -> bool {
+    pub(crate) fn blames_the_partition(self) -> bool {
         use RDKafkaErrorCode as C;
         let is_silent = matches!(self.code, C::MessageTimedOut | C::RequestTimedOut);
         let lacks_replicas = matches!(self.code, C::NotEnoughReplicas | C::NotEnoughReplicasAfterAppend);
@@ -257,23 +268,28 @@ pub(crate) fn from_delivery(failed: Undelivered, about: &About<'_>) -> KafkaFaul
         C::UnknownTopic | C::UnknownTopicOrPartition | C::UnknownPartition | C::UnknownTopicId => {
             KafkaFault::TopicMissing { topic, servers, declared }
         }
-        C::InvalidTopic => KafkaFault::InvalidTopic { topic },
         C::TopicAuthorizationFailed | C::ClusterAuthorizationFailed => {
             KafkaFault::NotAuthorized { topic, servers, declared }
         }
-        C::InvalidRecord | C::PolicyViolation | C::InvalidTimestamp | C::UnsupportedForMessageFormat => {
-            KafkaFault::Unstorable { topic, reason }
-        }
+        C::InvalidRecord => KafkaFault::Unstorable { topic, reason },
         C::QueueFull => KafkaFault::QueueFull { servers },
         C::Authentication | C::SaslAuthenticationFailed if !failed.assigned => KafkaFault::Login { servers, reason },
         C::MessageTimedOut if !failed.assigned => {
             KafkaFault::Unreachable { servers, reason: "no response about the topic's partitions in time".into() }
         }
         C::MessageTimedOut => KafkaFault::TimedOut { topic, waited_ms: about.budget_ms },
-        // Checked before the append, so that nothing is stored.
-        C::NotEnoughReplicas | C::InvalidDifferentRecord | C::ThrottlingQuotaExceeded | C::InvalidRequiredAcks => {
-            KafkaFault::Rejected { topic, reason }
-        }
+        // Checked before the append, so that nothing is stored. Event Hubs throttles with `PolicyViolation`, and the
+        // timestamp of a record is the time of the worker.
+        C::NotEnoughReplicas
+        | C::InvalidDifferentRecord
+        | C::ThrottlingQuotaExceeded
+        | C::InvalidRequiredAcks
+        | C::InvalidTopic
+        | C::PolicyViolation
+        | C::InvalidTimestamp
+        | C::UnsupportedForMessageFormat => KafkaFault::Rejected { topic, reason },
+        // The codes of the client library are below those of the protocol.
+        code if code as i32 >= C::Unknown as i32 => KafkaFault::Failed { topic, reason },
         _ => KafkaFault::Lost { topic, reason },
     }
 }
@@ -324,6 +340,7 @@ mod tests {
             (C::UnknownTopicOrPartition, sent, Class::NotConnected),
             (C::TopicAuthorizationFailed, sent, Class::NotConnected),
             (C::InvalidTopic, !sent, Class::Transient),
+            (C::PolicyViolation, sent, Class::Transient),
             (C::NotEnoughReplicas, sent, Class::Transient),
             (C::NotEnoughReplicasAfterAppend, sent, Class::Ambiguous),
             (C::MessageTimedOut, !sent, Class::NotConnected),

@@ -385,7 +385,13 @@ impl Message {
             ErrorCode::STREAM_HEADER_EXCEEDS_MAXIMUM => {
                 self.too_large("a stream accepts at most 64 KiB of headers".to_owned())
             }
-            _ => Error::Nacked { subject: self.subject, is_outage: is_outage(refusal), reason: refusal.to_string() },
+            // The limit of one message has the same number as a full stream. The second spelling is the server's.
+            ErrorCode::STREAM_STORE_FAILED
+                if ["too large", "to large"].iter().any(|words| refusal.to_string().contains(words)) =>
+            {
+                self.too_large("more than the storage of the stream takes".to_owned())
+            }
+            _ => Error::Nacked { subject: self.subject, reason: refusal.to_string() },
         }
     }
 
@@ -399,21 +405,6 @@ impl Message {
 
     fn lost(self, reason: &str) -> Error {
         Error::Lost { subject: self.subject, reason: reason.to_owned() }
-    }
-}
-
-/// True if the stream would refuse other messages too, so that this refusal is no fault of the message.
-fn is_outage(refusal: &jetstream::Error) -> bool {
-    match refusal.error_code() {
-        // The server reports these as bad requests (400): the account is full, the account has no storage for streams
-        // with this number of replicas, or the stream is read-only.
-        ErrorCode::ACCOUNT_RESOURCES_EXCEEDED | ErrorCode::NO_LIMITS | ErrorCode::STREAM_SEALED => true,
-        // The limits of one subject or message have the same number as a full stream.
-        ErrorCode::STREAM_STORE_FAILED => {
-            let reason = refusal.to_string();
-            !["per subject", "too large", "to large"].iter().any(|words| reason.contains(words))
-        }
-        _ => matches!(refusal.code(), 429 | 500..),
     }
 }
 

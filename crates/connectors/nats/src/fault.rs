@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuebox_connect::NoSession;
+use queuebox_connect::{CONNECTION_LOST, NoSession};
 use queuebox_core::{Class, Fault, FaultCode, redact::redact, template::MissingValue};
 
 use crate::permission::Denied;
@@ -105,8 +105,6 @@ pub enum Error {
     Nacked {
         /// Where it was sent.
         subject: String,
-        /// Whether it would refuse any message, for example because it is full.
-        is_outage: bool,
         /// What the server reported.
         reason: String,
     },
@@ -183,14 +181,10 @@ pub fn classify(error: &Error) -> Fault {
         Error::Nacked { .. } => (Class::Transient, FaultCode::Other("nack"), true),
         Error::Uncarriable { .. } => (Class::Refused, FaultCode::Other("uncarriable"), false),
         Error::TooLarge { .. } => (Class::Refused, FaultCode::Other("too_large"), false),
-        Error::Lost { .. } => (Class::Ambiguous, FaultCode::Other("connection_lost"), true),
+        Error::Lost { .. } => (Class::Ambiguous, CONNECTION_LOST, true),
         Error::NoAck { .. } => (Class::Ambiguous, FaultCode::Timeout, true),
     };
-    let is_outage = matches!(
-        error,
-        Error::NoLeader { .. } | Error::NoAck { .. } | Error::Deaf | Error::Nacked { is_outage: true, .. }
-    );
-    let mut fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
+    let mut fault = Fault::new(class, code, redact(&error.to_string()));
     if let Some(summary) = summary(error) {
         fault = fault.summarized(redact(&summary));
     }
@@ -217,7 +211,7 @@ mod tests {
             (Error::Forbidden { subject: s(), reason: s() }, Class::Transient, "forbidden", false),
             (Error::Deaf, Class::Ambiguous, "forbidden", true),
             (Error::NoLeader { subject: s(), reason: s() }, Class::Transient, "no_leader", true),
-            (Error::Nacked { subject: s(), is_outage: true, reason: s() }, Class::Transient, "nack", true),
+            (Error::Nacked { subject: s(), reason: s() }, Class::Transient, "nack", true),
             (Error::Uncarriable { what: s(), reason: s() }, Class::Refused, "uncarriable", false),
             (Error::TooLarge { bytes: 2, header_bytes: 1, limit: s() }, Class::Refused, "too_large", false),
             (Error::Lost { subject: s(), reason: s() }, Class::Ambiguous, "connection_lost", true),

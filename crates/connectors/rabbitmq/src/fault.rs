@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuebox_connect::NoSession;
+use queuebox_connect::{CONNECTION_LOST, NoSession};
 use queuebox_core::{Class, Fault, FaultCode, amqp::Property, redact::redact, template::MissingValue};
 
 /// Every error of this connector. Messages name the host and the object, never a credential.
@@ -201,11 +201,10 @@ pub fn classify(error: &Error) -> Fault {
         Error::Property(_) => (Class::Refused, FaultCode::Other("property"), false),
         Error::TooLong { .. } => (Class::Refused, FaultCode::Other("too_long"), false),
         Error::TooLarge { .. } => (Class::Refused, FaultCode::Other("too_large"), false),
-        Error::Lost { .. } => (Class::Ambiguous, FaultCode::Other("connection_lost"), true),
+        Error::Lost { .. } => (Class::Ambiguous, CONNECTION_LOST, true),
         Error::NoConfirm { .. } => (Class::Ambiguous, FaultCode::Timeout, true),
     };
-    let is_outage = matches!(error, Error::Nacked { .. } | Error::NoConfirm { .. });
-    let mut fault = Fault { is_outage, ..Fault::new(class, code, redact(&error.to_string())) };
+    let mut fault = Fault::new(class, code, redact(&error.to_string()));
     if let Some(summary) = summary(error) {
         fault = fault.summarized(redact(&summary));
     }

@@ -58,11 +58,13 @@ async fn throttling_expired_credentials_and_outages_cost_no_attempt() {
         (503, "ServiceUnavailable", Class::Ambiguous),
         (500, "InternalFailure", Class::Ambiguous),
         (400, "Unheard", Class::Transient),
+        (400, "InvalidParameterValue", Class::Transient),
         (400, "InvalidMessageContents", Class::Refused),
     ] {
         let (_sqs, destination) = scripted(move |_| error(status, code)).await;
         let fault = destination.publish(delivery(0)).await.unwrap_err();
         assert_eq!(fault.class, class, "{fault}");
+        assert_eq!(fault.is_outage, matches!(class, Class::Transient | Class::Ambiguous), "{fault}");
         assert!(fault.detail.starts_with("SQS queue \"orders.fifo\""), "{fault}");
         assert!(fault.detail.ends_with(&format!("({code})")), "{fault}");
         assert!(fault.whole().ends_with(&format!("the reason ({code})")), "{fault}");
@@ -73,8 +75,11 @@ async fn throttling_expired_credentials_and_outages_cost_no_attempt() {
 async fn each_entry_of_a_batch_has_its_own_outcome() {
     let (sqs, destination) = scripted(|entries| {
         let failed = |n: usize, code, sender| json!({ "Id": entries[n]["Id"], "Code": code, "SenderFault": sender });
-        let failed =
-            [failed(3, "InternalError", false), failed(1, "InvalidParameterValue", true), failed(2, "Throttled", true)];
+        let failed = [
+            failed(3, "InternalError", false),
+            failed(1, "InvalidMessageContents", true),
+            failed(2, "Throttled", true),
+        ];
         Answer::status(200).body(json!({ "Successful": accepted(&entries[..1]), "Failed": failed }).to_string())
     })
     .await;
@@ -88,7 +93,7 @@ async fn each_entry_of_a_batch_has_its_own_outcome() {
 async fn a_message_that_fails_its_whole_batch_fails_alone() {
     let (_sqs, destination) = scripted(|entries| {
         if entries.iter().any(|entry| entry["MessageGroupId"] == "key-1") {
-            return error(400, "InvalidParameterValue");
+            return error(400, "InvalidMessageContents");
         }
         Answer::status(200).body(json!({ "Successful": accepted(entries) }).to_string())
     })
@@ -107,4 +112,24 @@ async fn the_attempt_after_an_unknown_outcome_has_the_same_deduplication_id() {
     assert_eq!(sqs.count(), 4, "a passing error needs no further probe");
     let ids = sqs.requests().into_iter().map(|request| request.json()["Entries"][0]["MessageDeduplicationId"].clone());
     assert_eq!(ids.filter(Value::is_string).collect::<Vec<_>>(), vec![format!("{}.0", message.id); 3]);
+}
+
+#[tokio::test]
+async fn an_invalid_parameter_refuses_a_message_only_for_its_content() {
+    for (reason, class) in [
+        ("One or more parameters are invalid. Reason: Message must be shorter than 1024 bytes.", Class::Refused),
+        ("Message (user) attribute 'a' must contain a non-empty value of type 'String'.", Class::Refused),
+        (
+            "Value for parameter MessageGroupId is invalid. Reason: It is not valid for this queue type.",
+            Class::Transient,
+        ),
+    ] {
+        let (_sqs, destination) = scripted(move |entries| {
+            let failed =
+                json!({ "Id": entries[0]["Id"], "Code": "InvalidParameterValue", "SenderFault": true, "Message": reason });
+            Answer::status(200).body(json!({ "Successful": [], "Failed": [failed] }).to_string())
+        })
+        .await;
+        assert_eq!(classes(&destination, 1).await, [Some(class)], "{reason}");
+    }
 }

@@ -137,8 +137,8 @@ impl KafkaDestination {
             KafkaFault::TopicMissing { topic, .. } => producers.refresh(topic),
             _ => {}
         }
-        let mut fault = Fault { is_outage: failed.is_outage(), ..classify(&fault) };
-        if fault.is_outage {
+        let mut fault = classify(&fault);
+        if failed.blames_the_partition() {
             let refreshing = Box::pin(self.partitions.refresh(&producers, &record.topic));
             let _ = tokio::time::timeout_at(began + delivery.time_left.min(budget + ASK_MAX), refreshing).await;
             if let Some((code, problem)) = self.locate(delivery).and_then(|(_, partition)| partition?.problem()) {

@@ -149,7 +149,7 @@ async fn a_missing_topic_of_a_template_fails_its_own_row() {
     good.unwrap();
     let fault = bad.expect_err("it does not exist");
     assert_eq!((fault.class, &*fault.code.name()), (Class::Transient, "topic_missing"), "{fault}");
-    assert!(fault.whole().contains(&missing), "{fault}");
+    assert!(fault.is_outage && fault.whole().contains(&missing), "{fault}");
     direct.make_topic(&missing, 1, &[]).await;
     until("the new topic takes it", || async { to(&missing).await.ok() }).await;
     bounded("the other one", to(&there)).await.unwrap();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuebox_conformance::destination::{delivery, until};
-use queuebox_core::ports::Destination;
+use queuebox_core::{Class, ports::Destination};
 use queuebox_kafka::KafkaDestination;
 use rdkafka::{
     mocking::MockCluster,
@@ -39,5 +39,21 @@ async fn a_refused_record_is_not_delivered_by_the_success_of_the_next() {
     let stored = Direct::to(mock.bootstrap_servers()).read("orders").await;
     for (n, outcome) in outcomes.iter().enumerate() {
         assert_eq!(outcome.is_ok(), stored.iter().any(|it| it.body == delivery(n).payload), "{n}: {outcome:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_error_that_is_not_about_the_record_is_an_outage() {
+    for error in [
+        RDKafkaRespErr::RD_KAFKA_RESP_ERR_POLICY_VIOLATION,
+        RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP,
+        RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT,
+        RDKafkaRespErr::RD_KAFKA_RESP_ERR_THROTTLING_QUOTA_EXCEEDED,
+        RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN,
+    ] {
+        let (_mock, kafka) = failing_once(error);
+        let fault = kafka.publish(delivery(0)).await.unwrap_err();
+        assert!(fault.is_outage && fault.class != Class::Refused, "{error:?}: {fault:?}");
+        until("a delivery", || async { kafka.publish(delivery(0)).await.ok() }).await;
     }
 }

@@ -182,6 +182,7 @@ async fn a_forbidden_subject_and_a_full_stream_fail_the_row_with_the_servers_wor
     };
     let fault = to("secret.x").publish(support::row(0)).await.expect_err("forbidden");
     assert_eq!((fault.class, fault.code.name().as_ref()), (Class::Transient, "forbidden"), "{fault}");
+    assert!(fault.is_outage, "{fault}");
     let destination = to("full.x");
     destination.publish(support::row(0)).await.unwrap();
     let fault = destination.publish(support::row(1)).await.expect_err("full");

@@ -28,7 +28,7 @@ async fn a_full_account_is_an_outage_until_it_has_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sealed_stream_is_an_outage_and_a_full_subject_is_not() {
+async fn a_sealed_stream_and_a_full_subject_are_outages() {
     let server = support::server().await;
     let (name, direct) = (server.prefix(), Direct::connect(&server.url()).await);
     let config = Config {
@@ -43,7 +43,7 @@ async fn a_sealed_stream_is_an_outage_and_a_full_subject_is_not() {
     let destination = NatsDestination::new(support::destination(server.port(), &format!("{name}.x")));
     destination.publish(row(0)).await.unwrap();
     let fault = destination.publish(row(1)).await.expect_err("the subject is full");
-    assert!(!fault.is_outage && fault.detail.contains("per subject"), "{fault}");
+    assert!(fault.is_outage && fault.detail.contains("per subject"), "{fault}");
 
     direct.context.update_stream(Config { sealed: true, ..config }).await.unwrap();
     let fault = destination.publish(row(2)).await.expect_err("the stream is sealed");
