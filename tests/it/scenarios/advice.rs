@@ -1,5 +1,7 @@
 //! Commands speak of the manifests that they were given, and the commands that they advise run as printed.
 
+mod exact_output;
+
 use queuebox_testkit::{Answer, Recorder, Signal, eventually};
 
 use super::causes::said;
@@ -131,3 +133,20 @@ async fn commands_in_the_log_run_as_printed_on_sqlite() {
 
 on_every_database!(a_worker_of_another_database_is_not_taken_for_ours);
 on_sqlserver!(a_worker_of_another_database_is_not_taken_for_ours);
+
+#[tokio::test]
+async fn the_advised_grants_are_those_of_a_role_with_a_space_on_postgres() {
+    let world = World::on(Kind::Postgres).await;
+    world.migrate().await;
+    let role = format!("App {}", queuebox_testkit::unique("user"));
+    let rights = format!(r#"GRANT SELECT ON ALL TABLES IN SCHEMA public TO "{role}""#);
+    world.db.execute(&format!(r#"CREATE ROLE "{role}" LOGIN PASSWORD 'w'; {rights}"#)).await;
+    let url = format!("postgres://{}:w@{}", role.replace(' ', "%20"), world.db.address.rsplit_once('@').unwrap().1);
+    let world = world.env("DATABASE_URL", &url);
+    let (_, findings, _) = world.command(&["doctor"]).await;
+    let command = findings.split('`').find(|part| part.contains("--print-grants")).expect(&findings);
+    world.db.execute(&world.printed_in_shell(command).await).await;
+    let (_, findings, _) = world.command(&["doctor"]).await;
+    assert!(!findings.contains("--print-grants"), "{findings}");
+    world.db.execute(&format!(r#"DROP OWNED BY "{role}"; DROP ROLE "{role}""#)).await;
+}

@@ -146,6 +146,7 @@ mod comparison;
 mod contents;
 mod events;
 mod last_release;
+mod odd_names;
 mod replays;
 mod scripts;
 

@@ -194,7 +194,11 @@ impl World {
 
     /// The program with these arguments and the world's environment.
     pub fn program(&self, arguments: &[&str]) -> testkit::ProcessBuilder {
-        let program = Process::queuebox(arguments).dir(self.folder.path());
+        self.in_environment(Process::queuebox(arguments))
+    }
+
+    fn in_environment(&self, program: testkit::ProcessBuilder) -> testkit::ProcessBuilder {
+        let program = program.dir(self.folder.path());
         self.environment.iter().fold(program, |program, (name, value)| match value {
             Some(value) => program.env(name, value),
             None => program.without_env(name),
@@ -212,6 +216,15 @@ impl World {
     pub async fn printed(&self, arguments: &[&str]) -> String {
         let (is_ok, out, log) = self.command(arguments).await;
         assert!(is_ok, "{out}{log}");
+        out
+    }
+
+    /// The output of an advised command, as a shell reads it. It must succeed.
+    pub async fn printed_in_shell(&self, command: &str) -> String {
+        let line = format!(r#""$0" {}"#, command.strip_prefix("queuebox ").unwrap());
+        let shell = Process::program("sh").args(["-c", &line]).arg(testkit::queuebox_binary());
+        let (status, out, log) = self.in_environment(shell).run(PATIENCE).await;
+        assert!(status.success(), "{command}: {log}");
         out
     }
 

@@ -106,6 +106,26 @@ async fn the_owner_can_remove_what_an_administrator_has_added_on_postgres() {
     assert!(shop.list().await.is_empty());
 }
 
+/// The triggers run in the application's SQLite, which may be older than that of the tests.
+#[tokio::test]
+async fn a_real_keeps_its_value_on_sqlite() {
+    const REALS: [&str; 5] = ["1736490000.123456", "0.30000000000000004", "19.99", "-2.5e-7", "3.0"];
+    let shop = Shop::on(Kind::Sqlite).await;
+    let db = &shop.world.db;
+    shop.world.migrate().await;
+    db.execute("CREATE TABLE readings (id INTEGER PRIMARY KEY, value REAL)").await;
+    shop.trigger(&["readings", "--columns", "value"]).await;
+    let insert = format!("INSERT INTO readings (value) VALUES ({})", REALS.join("), ("));
+    db.execute(&insert).await;
+    let client = testkit::on_path("sqlite3").unwrap();
+    let (status, _, log) = testkit::Process::program(client).args([&db.address, &insert]).run(PATIENCE).await;
+    assert!(status.success(), "{log}");
+    let values = Vec::from_iter(shop.published().await.iter().map(|message| message[2]["new"]["value"].clone()));
+    let expected = REALS.repeat(2).into_iter().map(|real| real.parse::<f64>().ok());
+    assert_eq!(Vec::from_iter(values.iter().map(Value::as_f64)), Vec::from_iter(expected), "{values:?}");
+    assert_eq!([values[2].to_string(), values[7].to_string()], ["19.99"; 2], "a short one stays short");
+}
+
 #[tokio::test]
 async fn a_decimal_keeps_its_digits_on_mysql_and_mariadb() {
     const AMOUNT: &str = "12345678901234567890.0123456789";
