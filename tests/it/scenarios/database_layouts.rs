@@ -1,5 +1,7 @@
 //! Databases as teams have them: old certificates, many schemas, partitions, clusters and local times.
 
+mod local_times;
+
 use std::path::Path;
 
 use queuebox_testkit::{self as testkit, Process};
@@ -242,36 +244,6 @@ fn with_own_outbox(world: World) -> World {
     world.relay(json!({ "database": { "migrate": "Manual", "outboxTableName": "mail", "columnMapping": mapping } }))
 }
 
-async fn local_times_are_named_with_their_conversion(kind: Kind) {
-    let world = with_own_outbox(World::on(kind).await);
-    let (db, time) = (&world.db, if kind == Kind::Mysql { "DATETIME" } else { "timestamp" });
-    // MySQL's test server has this zone already.
-    if kind == Kind::Postgres {
-        db.execute(&format!("ALTER DATABASE {} SET timezone = 'Asia/Kolkata'", db.address.rsplit('/').next().unwrap()))
-            .await;
-    }
-    db.execute(&format!("CREATE TABLE mail (topic VARCHAR(255), payload JSON, due {time} NOT NULL DEFAULT now())"))
-        .await;
-    db.execute(&format!("INSERT INTO mail VALUES ('now', '1', {})", db.in_seconds(5 * 3600))).await;
-    let (_, script, log) = world.command(&["takeover", "--sent", "none", "--any-order"]).await;
-    assert!(log.contains("not on UTC"), "{log}");
-    db.execute(&script).await;
-    let worker = world.start().await;
-    testkit::eventually("explain names the column", PATIENCE, async || {
-        let (_, out, _) = world.program(&["explain", "--url", &worker.management_url("")]).run(PATIENCE).await;
-        out.contains("not on UTC").then_some(())
-    })
-    .await;
-    worker.process.terminate(PATIENCE).await;
-    let said = world.printed(&["doctor"]).await;
-    db.execute(said.lines().find_map(|line| line.split_once("run once: ")).unwrap().1).await;
-    let said = world.printed(&["doctor"]).await;
-    assert!(!said.contains("local times") && !said.contains("warning  indexes"), "{said}");
-    world.start().await;
-    world.receiver.wait_for(1, PATIENCE).await;
-    world.finish().await;
-}
-
 async fn takeover_warns_of_a_key_header_that_no_row_has(kind: Kind) {
     let world = with_own_outbox(World::on(kind).await);
     world.db.execute(r#"CREATE TABLE mail (topic VARCHAR(255), payload TEXT, headers TEXT); INSERT INTO mail VALUES ('a', '1', '{"ID": "7"}')"#).await;
@@ -281,5 +253,5 @@ async fn takeover_warns_of_a_key_header_that_no_row_has(kind: Kind) {
     }
 }
 
-on_servers!(doctor_warns_of_many_partitions, local_times_are_named_with_their_conversion);
+on_servers!(doctor_warns_of_many_partitions);
 on_every_database!(takeover_warns_of_a_key_header_that_no_row_has);

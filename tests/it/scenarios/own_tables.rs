@@ -140,7 +140,7 @@ async fn an_error_that_does_not_fit_prevents_no_retry(kind: Kind) {
 async fn null_as_due_time_means_now_and_keeps_the_order(kind: Kind) {
     let column = match kind {
         Kind::Postgres => ", scheduled_at timestamp",
-        Kind::Mysql => ", scheduled_at DATETIME(6)",
+        Kind::Mysql => ", scheduled_at DATETIME(6) DEFAULT (UTC_TIMESTAMP(6))",
         _ => "",
     };
     let world = with_outbox(World::on(kind).await, "events", column).await;
