@@ -1,6 +1,7 @@
 //! The databases of earlier releases (`tests/releases`) open, and deliver what their README says.
 
 mod own_manifests;
+mod upgrade_steps;
 
 use std::{cell::Cell, collections::BTreeSet, path::PathBuf, time::Duration};
 
@@ -175,11 +176,14 @@ impl Release {
     fn write_manifests(&self, http: u16, management: u16) -> String {
         let database = self.world.db.manifest().to_string().replacen('{', &format!("{{{}", self.settings), 1);
         let manifests = std::fs::read_to_string(releases().join(self.dump).with_file_name("manifests.yaml")).unwrap();
+        // The changelog's step for dead letters that `maxAge` has deleted.
+        let dead_max_age = if self.is_since_3f908950() { "" } else { " deadMaxAge: 20000d," };
         let manifests = manifests
             .replace("port: 21520, managementPort: 21521", &format!("port: {http}, managementPort: {management}"))
             .replace("claimTimeout: 3s", "claimTimeout: 30s")
-            // The changelog's step for dead letters that `maxAge` has deleted.
-            .replace("outbox: {maxAge: 20000d,", "outbox: {maxAge: 20000d, deadMaxAge: 20000d,")
+            .replace("outbox: {maxAge: 20000d,", &format!("outbox: {{maxAge: 20000d,{dead_max_age}"))
+            // The changelog's step for HTTP Sources without `auth`.
+            .replace("http: {path:", "http: {auth: {none: {}}, path:")
             .replace("http://127.0.0.1:21510", &self.world.receiver.url_for(""))
             .replace("{postgres: {urlFrom: {env: DATABASE_URL}}}", &database);
         let file = self.world.folder().join(format!("{management}.yaml"));
@@ -359,7 +363,7 @@ impl Release {
         assert_eq!(requests_to("/office").len(), 1);
 
         if db.kind != Kind::Mysql {
-            let is_outdated = db.kind == Kind::Postgres && !self.is_since_3f908950();
+            let is_outdated = db.kind == Kind::Sqlite || !self.is_since_3f908950();
             let state = if is_outdated { "parcels: Outdated" } else { "parcels: Publishing" };
             assert!(self.run(&["trigger", "--list"]).await.contains(state));
             db.execute("INSERT INTO parcels (id, status) VALUES (1, 'packed')").await;
