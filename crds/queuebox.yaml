@@ -2445,7 +2445,9 @@ spec:
                         pattern: >-
                           ^(0+([.]0+)?(ns|us|µs|ms|s|m|h|d))*(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(ns|us|µs|ms|s|m|h|d)([0-9]+([.][0-9]+)?(ns|us|µs|ms|s|m|h|d))*$
                   maxBodySize:
-                    description: Largest request body. Default 1MiB.
+                    description: |-
+                      Largest request body. Default 1MiB. If a Source has auth.github, 25MiB, and with auth.meta 4MiB, as far as the
+                      memory limit allows.
                     maxLength: 32
                     type: string
                     pattern: ^(0*[1-9][0-9]*([.][0-9]+)?|0+[.]0*[1-9][0-9]*)(B|[KMGT]iB?|[kMGT])$
@@ -6978,9 +6980,7 @@ spec:
                     minLength: 1
                     type: string
                   auth:
-                    description: >-
-                      Authentication of requests. Required, unless the Relay listens only on a
-                      loopback address.
+                    description: "Authentication of requests. Required. To accept every request, write auth: {none: {}}."
                     x-kubernetes-validations:
                     - message: >-
                         set exactly one of bearer, apiKey, hmac, standardWebhooks, stripe, github,

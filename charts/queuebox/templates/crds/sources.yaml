@@ -180,9 +180,7 @@ spec:
                     minLength: 1
                     type: string
                   auth:
-                    description: >-
-                      Authentication of requests. Required, unless the Relay listens only on a
-                      loopback address.
+                    description: "Authentication of requests. Required. To accept every request, write auth: {none: {}}."
                     x-kubernetes-validations:
                     - message: >-
                         set exactly one of bearer, apiKey, hmac, standardWebhooks, stripe, github,
