@@ -44,7 +44,8 @@ const tracer: InboxTracer = ({ traceParent }, attempt) =>
   traces.run(traceParent, attempt).catch((error) => console.error(`span ${traceParent}: ${error}`));
 
 function work<Tx extends Parameters<typeof publish>[0]>(database: InboxDatabase<Tx>, run: (tx: Tx, sql: string) => unknown): Promise<void> {
-  const worker = new InboxWorker(database, { source: "orders", ...options, ...(options.trace && { tracer }) });
+  const { handleDue: _due, pooled: _pooled, framework: _framework, trace, ...ofWorker } = options;
+  const worker = new InboxWorker(database, { source: "orders", ...ofWorker, ...(trace && { tracer }) });
   createInterface(process.stdin)
     .on("line", (line) => {
       if (line === "go") go.resolve();
