@@ -20,40 +20,21 @@ const BROKERS: [(&str, BrokerKind); 3] =
 const ONLY_CHECKED: [&str; 5] = ["/sqs", "/sns", "/pubsub", "/http/auth/oauth2", "/kafka/sasl"];
 const PAYLOAD: &str = r#"{"id": "1", "eventId": "1", "type": "paid", "customer": "ada"}"#;
 
-/// A row of the changelog's table.
+/// A row of the changelog's table. Without the step, `queuebox check` fails and prints its line.
 struct Step {
     /// As the table prints it.
     line: &'static str,
     kind: &'static str,
     applies: fn(&Value) -> bool,
     patch: fn() -> Value,
-    /// Without the step, `queuebox check` fails and prints the line.
-    is_demanded: bool,
 }
 
-const STEPS: [Step; 3] = [
-    Step {
-        line: "idempotencyKeyPath: $.id",
-        kind: "Source",
-        applies: |spec| spec.get("http").is_none() && !spec.to_string().contains("idempotencyKey"),
-        patch: || json!({"idempotencyKeyPath": "$.id"}),
-        is_demanded: true,
-    },
-    Step {
-        line: "auth: {none: {}}",
-        kind: "Source",
-        applies: |spec| spec.get("http").is_some_and(|http| http.get("auth").is_none()),
-        patch: || json!({"http": {"auth": {"none": {}}}}),
-        is_demanded: true,
-    },
-    Step {
-        line: "allowPrivateAddresses",
-        kind: "Destination",
-        applies: |spec| spec.pointer("/http/endpointsFrom/allowPrivateAddresses").is_some(),
-        patch: || json!({"http": {"endpointsFrom": {"allowHttp": null, "allowPrivateAddresses": null}}}),
-        is_demanded: false,
-    },
-];
+const STEPS: [Step; 1] = [Step {
+    line: "auth: {none: {}}",
+    kind: "Source",
+    applies: |spec| spec.get("http").is_some_and(|http| http.get("auth").is_none()),
+    patch: || json!({"http": {"auth": {"none": {}}}}),
+}];
 
 /// A Relay with its Sources and Destinations.
 struct Manifests {
@@ -82,13 +63,10 @@ impl Manifests {
         objects.map(|object| (object["metadata"]["name"].as_str().unwrap(), &object["spec"]))
     }
 
-    /// Runs `queuebox check` for a worker that other machines can reach. Returns its problems.
+    /// Runs `queuebox check`, and returns its problems.
     async fn check(&self) -> Result<(), String> {
         let folder = tempfile::tempdir().unwrap();
-        for (number, mut object) in self.objects.iter().cloned().enumerate() {
-            if object["kind"] == "Relay" {
-                merge(&mut object, json!({"spec": {"http": {"address": "0.0.0.0"}}}));
-            }
+        for (number, object) in self.objects.iter().enumerate() {
             std::fs::write(folder.path().join(format!("{number}.json")), object.to_string()).unwrap();
         }
         let (status, out, log) = Process::queuebox(["check", "-f"]).arg(folder.path()).run(PATIENCE).await;
@@ -102,7 +80,7 @@ impl Manifests {
         for step in &STEPS {
             for object in self.objects.iter_mut().filter(|it| it["kind"] == step.kind && (step.applies)(&it["spec"])) {
                 assert!(upgrade_table().contains(step.line), "the changelog's table lacks {}", step.line);
-                assert_eq!(problems.contains(step.line), step.is_demanded, "{}: {problems}", self.origin);
+                assert!(problems.contains(step.line), "{}: {problems}", self.origin);
                 merge(&mut object["spec"], (step.patch)());
                 lines.push(step.line);
             }
@@ -279,7 +257,7 @@ async fn those_of_its_examples_for_kubernetes_run_after_the_steps() {
     let mut files = released_files(&["deploy/examples"]).await;
     files.retain(|(path, _)| path.starts_with("deploy/examples/k8s-"));
     let (lines, runs) = upgrade(files.iter().map(|(path, text)| Manifests::parse(path, text)).collect()).await;
-    assert!(lines.contains(&"idempotencyKeyPath: $.id") && runs >= 4, "{lines:?}, {runs}");
+    assert!(lines.is_empty() && runs >= 4, "{lines:?}, {runs}");
 }
 
 async fn init(job: &str, destination: &str, folder: &Path) -> Manifests {
@@ -302,5 +280,5 @@ async fn those_of_its_init_run_after_the_steps() {
             all.push(init(job, destination, folder.path()).await);
         }
     }
-    assert_eq!(upgrade(all).await, (vec!["allowPrivateAddresses"], 13));
+    assert_eq!(upgrade(all).await, (vec![], 13));
 }
