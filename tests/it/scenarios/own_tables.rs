@@ -118,7 +118,7 @@ async fn an_error_that_does_not_fit_prevents_no_retry(kind: Kind) {
     for (column, length) in [("VARCHAR(255)", 200..256), ("TEXT CHECK (length(last_error) < 99)", 1..99)] {
         let world = with_outbox(World::on(kind).await, "events", &format!(", last_error {column}")).await;
         take_over(&world).await.unwrap();
-        world.receiver.answer_always(Answer::status(502).body("Bitte später. ".repeat(40)));
+        world.receiver.answer_always(Answer::status(500).body("Bitte später. ".repeat(40)));
         world
             .db
             .execute("INSERT INTO events (topic, payload, max_attempts) VALUES ('order', '1', 2), ('order', '2', 2)")
