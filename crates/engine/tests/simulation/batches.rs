@@ -8,7 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Class, Fault, FaultCode, Signal, Uuid,
+    Class, Fault, FaultCode, Uuid,
     message::State,
     ports::{Delivery, Destination},
     settings::{BatchScope, BatchSettings},

@@ -83,8 +83,9 @@ async fn judge_changes(seed: u64) -> Result<(), String> {
         let count = rng.random_range(if change == 0 && !has_steady { 2 } else { 1 }..=3);
         let names = set.sample(rng, count).copied().chain(has_steady.then_some(STEADY));
         history.push(Vec::from_iter(names.map(str::to_owned)));
-        let message =
-            |number: usize| row(&database, number.to_string(), (number % 4 > 0).then(|| (number % 7).to_string()));
+        let message = |number: usize| {
+            row(&database, number.to_string(), (!number.is_multiple_of(4)).then(|| (number % 7).to_string()))
+        };
         database.commit((inserted..inserted + 40).map(message).collect());
         inserted += 40;
         let workers =

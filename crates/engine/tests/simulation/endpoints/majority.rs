@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, FaultCode, Signal,
+    Fault, FaultCode,
     ports::{Delivery, Destination, endpoints::Endpoint},
     settings::EndpointsFrom,
 };

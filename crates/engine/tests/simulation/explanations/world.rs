@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use queuebox_api::{Manifests, Target, check, checked::Relay};
 use queuebox_core::{
-    Class, Fault, FaultCode, Signal,
+    Class, Fault, FaultCode,
     ports::{Delivery, Destination, endpoints::Endpoint},
 };
 use queuebox_engine::config::{BatchConfig, RelayConfig};

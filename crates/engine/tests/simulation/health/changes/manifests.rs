@@ -7,7 +7,7 @@ use std::{
 
 use async_trait::async_trait;
 use queuebox_core::{
-    Fault, FaultCode, Signal,
+    Fault, FaultCode,
     pattern::Pattern,
     ports::{Delivery, Destination, endpoints::Endpoint},
     retry::RetrySchedule,
