@@ -9,21 +9,22 @@ use crate::{
     support::{PATIENCE, World, condition, shop_relay},
 };
 
-const DESTINATIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/destinations.queuebox.io";
+async fn install(world: &World, definition: Value) {
+    let name = definition["metadata"]["name"].as_str().unwrap();
+    let path = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}");
+    world.kubernetes.api("PATCH", &path, Some(definition)).await;
+}
 
-/// Without the field, the API server hides it, and new workers would connect without TLS.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_field_that_has_left_the_crds_stalls_its_relay_until_it_is_replaced() {
+async fn a_relay_of_the_last_release_gets_the_new_workers_and_later_changes() {
     let program = testkit::last_release();
     let world = World::on(testkit::private_kubernetes().await).await;
     let (_, definitions, _) = Process::program(&program).args(["generate", "crds"]).run(PATIENCE).await;
-    let mut definitions = queuebox_api::yaml::read(&definitions).into_iter().map(|it| it.unwrap().value);
-    let older = definitions.find(|it| it["spec"]["names"]["kind"] == "Destination").unwrap();
-    world.kubernetes.api("PATCH", DESTINATIONS, Some(older)).await;
-    let kafka =
-        |field: &str, value: Value| json!({"kafka": {"bootstrapServers": "k:9093", "topic": "t", field: value}});
-    let apply = || world.try_apply("Destination", "out", kafka("securityProtocol", json!("SSL")));
-    testkit::eventually_ok("the field is known", PATIENCE, apply).await;
+    for definition in queuebox_api::yaml::read(&definitions) {
+        install(&world, definition.unwrap().value).await;
+    }
+    let kafka = |topic: &str| json!({"kafka": {"bootstrapServers": "k:9093", "topic": topic, "tls": {}}});
+    world.apply("Destination", "out", kafka("orders")).await;
     world.apply("Relay", "shop", shop_relay(json!({}))).await;
     let old = Process::program(&program)
         .args(["operator", "--worker-image", "queuebox/queuebox:old", "--listen", "127.0.0.1:0"])
@@ -31,30 +32,20 @@ async fn a_field_that_has_left_the_crds_stalls_its_relay_until_it_is_replaced() 
         .env("KUBECONFIG", world.kubernetes.kubeconfig())
         .spawn();
     let before = running(&world).await;
-    assert!(before.contains("securityProtocol"), "{before}");
     old.terminate(PATIENCE).await;
 
-    world.kubernetes.api("PATCH", DESTINATIONS, Some(queuebox_api::crd::crd(Kind::Destination))).await;
-    world
-        .until("destinations", "out", "the field is hidden", |it| it["spec"]["kafka"]["securityProtocol"].is_null())
-        .await;
+    for kind in [Kind::Relay, Kind::Destination, Kind::Source] {
+        install(&world, queuebox_api::crd::crd(kind)).await;
+    }
     let operator = world.operator().await;
-    let relay = world.condition("relays", "shop", "Stalled", "True", "FieldsHidden").await;
-    let advice = condition(&relay, "Stalled").unwrap()["message"].as_str().unwrap().to_owned();
-    assert!(advice.contains("Destination.spec.kafka.securityProtocol"), "{advice}");
+    let is_upgraded = |it: &Value| it["spec"]["template"]["spec"]["containers"][0]["image"] == "queuebox/queuebox:test";
+    world.until("deployments", "shop-relay", "it has the new image", is_upgraded).await;
     assert_eq!(running(&world).await, before);
 
-    world.apply("Destination", "out", kafka("tls", json!({}))).await;
-    let (name, value) = advice.trim_end_matches(')').rsplit(' ').next().unwrap().split_once('=').unwrap();
-    let path = format!("/apis/queuebox.io/v1alpha1/namespaces/{}/relays/shop", world.namespace);
-    let annotated = json!({
-        "apiVersion": "queuebox.io/v1alpha1", "kind": "Relay",
-        "metadata": {"name": "shop", "annotations": {name: value}}, "spec": shop_relay(json!({})),
-    });
-    world.kubernetes.api("PATCH", &path, Some(annotated)).await;
-    let has_tls = || async { Some(running(&world).await).filter(|it| it.contains("tls")) };
-    assert!(
-        !testkit::eventually("the workers get the replacement", PATIENCE, has_tls).await.contains("securityProtocol")
-    );
+    world.apply("Destination", "out", kafka("invoices")).await;
+    let has_change = async || running(&world).await.contains("invoices").then_some(());
+    testkit::eventually("the workers get the change", PATIENCE, has_change).await;
+    let relay = world.existing("relays", "shop").await;
+    assert_eq!(condition(&relay, "Stalled").unwrap()["status"], "False", "{relay}");
     operator.stop().await;
 }
