@@ -71,7 +71,7 @@
   </build>
 
   <profiles>
-    <!-- The tests need the databases that `./dev test clients` starts. -->
+    <!-- The tests need the databases that `./dev test libraries` starts. -->
     <profile>
       <id>tests</id>
       <modules><module>tests</module></modules>

@@ -35,5 +35,5 @@ internal static class Drivers
     };
 
     public static string Variable(string name) =>
-        Environment.GetEnvironmentVariable(name) ?? throw new InvalidOperationException($"{name}: required: run ./dev test clients");
+        Environment.GetEnvironmentVariable(name) ?? throw new InvalidOperationException($"{name}: required: run ./dev test libraries");
 }
