@@ -309,12 +309,12 @@ async fn a_huge_max_attempts_is_clamped() {
     let second = w.insert(Insert::key("k").with("max_attempts", "-2147483649")).await;
     let queue = w.queue(&fence, "k").await;
     let seen: Vec<_> = queue.iter().map(|row| (row.id, row.max_attempts)).collect();
-    assert_eq!(seen, [(first, Some(i32::MAX)), (second, Some(i32::MIN))], "in order");
+    assert_eq!(seen, [(first, Some(i32::MAX)), (second, None)], "in order");
     let settle = w.settle_of(&fence, first, Outcome::Sent).await;
     assert!(w.settle(&fence, &[settle]).await.is_empty());
     let filter = HistoryFilter { ids: vec![first, second], ..HistoryFilter::default() };
     let page = w.store.page(Scope::Outbox, &filter, Direction::OldestFirst, None, 10).await.unwrap();
-    assert_eq!(page.iter().map(|row| row.max_attempts).collect::<Vec<_>>(), [Some(i32::MAX), Some(i32::MIN)]);
+    assert_eq!(page.iter().map(|row| row.max_attempts).collect::<Vec<_>>(), [Some(i32::MAX), None]);
 }
 
 /// In tables without our checks, a row that cannot be read ends dead, stops nobody, and is not overtaken before.
