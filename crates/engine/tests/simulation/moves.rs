@@ -4,7 +4,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::Ordering},
     time::Duration,
 };
 
@@ -19,6 +19,7 @@ use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use tokio::time::sleep;
 
 use crate::{
+    copies::Accepting,
     database::Database,
     faults::Weather,
     judge::judge_seeds,
@@ -58,7 +59,8 @@ impl Destination for Receiver {
 }
 
 fn start(database: &Arc<Database>, names: &[String], are_up: bool, arrivals: &Arrivals) -> Worker {
-    start_with(line(database, Weather::CALM), None, |relay| {
+    start_with(line(database, Weather::CALM), Some(Arc::new(Accepting)), |relay| {
+        relay.worker_name = format!("worker-{}", database.lines.load(Ordering::SeqCst));
         let template = relay.destinations.remove("east").unwrap();
         for name in names {
             let receiver = Receiver { name: name.clone(), is_up: are_up || name == STEADY, arrivals: arrivals.clone() };

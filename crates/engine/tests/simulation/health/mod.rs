@@ -8,7 +8,7 @@ mod rollouts;
 mod takeovers;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -33,7 +33,7 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::sleep;
 
 use crate::{
-    database::Database,
+    database::{Database, Row},
     faults::Weather,
     limits::row,
     tiers::{Tier, setting},
@@ -265,11 +265,14 @@ impl World {
             let comes = self.rng.random_bool(self.messages_per_second / 5.0);
             self.insert(comes.into());
             sleep(SECOND / 5).await;
+            // Like retention, this keeps the parents of waiting copies.
+            let waiting = |row: &Row| row.parent_id.filter(|_| row.state != State::Sent);
+            let parents = BTreeSet::from_iter(self.database.lock().rows.values().filter_map(waiting));
             self.database.lock().rows.retain(|_, row| {
                 // The engine turns the panic of a receiver into a failed attempt.
                 assert!(!row.error.as_ref().is_some_and(|it| it.contains("panicked")), "the order is broken");
                 assert_ne!(row.state, State::Dead);
-                row.state != State::Sent
+                row.state != State::Sent || parents.contains(&row.id)
             });
             if holds(self) {
                 return true;
