@@ -60,7 +60,7 @@ fn rough(request: &Recorded) -> Answer {
         ("0", 1) => Answer::close(),
         ("0", 3) => Answer::status(500).body("out of order"),
         ("0", 5) => Answer::status(503).header("retry-after", "0"),
-        ("1", 1) => Answer::status(502),
+        ("1", 1) => Answer::status(500),
         (_, 7) => Answer::ok().after(Duration::from_millis(40)),
         _ => Answer::ok(),
     }

@@ -246,7 +246,7 @@ async fn permanent_status_is_dead(kind: Kind) {
     let world = World::on(kind).await.destination("receiver", json!({ "http": { "permanentStatuses": [410, "5xx"] } }));
     world.receiver.answer_with(|request| Answer::status(request.json()["n"].as_i64().unwrap() as u16));
     world.start().await;
-    let rows = [410, 501, 404].map(|status| OutboxRow::new("order", status).max_attempts(2));
+    let rows = [410, 501, 422].map(|status| OutboxRow::new("order", status).max_attempts(2));
     let ids = world.db.insert_all(rows).await;
     world.db.wait_states("outbox", &[("dead", 3)]).await;
     for id in &ids[..2] {
