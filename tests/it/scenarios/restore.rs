@@ -63,25 +63,25 @@ async fn each_receiver_gets_each_message_once_after_the_steps_on_postgres() {
 #[tokio::test]
 async fn copies_have_the_same_ids_after_a_restore_on_postgres() {
     let world = with_printed_table(fanning_out(Kind::Postgres).await).await;
-    let world = world.routes(&[("**", &["receiver", "other", "customers"])]);
+    let world = world.routes(&[("invoice", &["receiver", "other"]), ("**", &["receiver", "other", "customers"])]);
     add(&world, "7", "acme").await;
     let worker = world.start().await;
-    world
-        .db
-        .wait_row("SELECT count(*) AS n FROM queuebox_worker WHERE health LIKE '%\"63\":%'", |row| row["n"] == 1)
-        .await;
+    world.spread_over(1).await;
     worker.process.pause();
     world.db.insert_all((0..10).map(|n| message("acme", n))).await;
+    let only_for_two = world.db.insert(OutboxRow::new("invoice", 10)).await;
     let backup = back_up(&world).await;
     worker.process.cont();
-    world.db.wait_states("outbox", &[("sent", 40)]).await;
+    world.db.wait_states("outbox", &[("sent", 43)]).await;
     assert!(worker.process.terminate(PATIENCE).await.success());
 
     world.psql(&backup).await.unwrap();
-    world.db.execute("UPDATE queuebox_worker SET lease_expires_at = now()").await;
+    // A worker that has just started has recorded nothing about its lanes.
+    world.db.execute("UPDATE queuebox_worker SET lease_expires_at = now(), health = '{}'").await;
+    world.printed(&["cancel", "--destination", "other", "--id", &only_for_two]).await;
     world.start().await;
-    let requests = world.receiver.wait_for(60, PATIENCE).await;
+    let requests = world.receiver.wait_for(63, PATIENCE).await;
     let id = |it: &testkit::Recorded| format!("{}{}", it.header("x-message-id"), it.header("webhook-id"));
-    assert_eq!(BTreeSet::from_iter(requests.iter().map(id)).len(), 30);
+    assert_eq!(BTreeSet::from_iter(requests.iter().map(id)).len(), 32);
     world.finish().await;
 }

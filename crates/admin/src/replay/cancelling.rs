@@ -96,7 +96,7 @@ pub(super) async fn copies_for(
             continue;
         }
         let was_tried = row.attempt > 0 || row.crashes > 0 || row.destination.is_some();
-        let sent = if was_tried { SentBefore::Yes } else { SentBefore::Perhaps };
+        let sent = SentBefore::of(was_tried, row.scheduled_at_us > row.created_at_us);
         let children = copies::children(row.id, routed_to, sent);
         ids.extend(children.iter().filter(|child| child.destination == destination).map(|child| child.id));
         expansions.push(Expansion { id: row.id, children, not_routed: Vec::new() });

@@ -32,6 +32,17 @@ pub enum SentBefore {
     Yes,
 }
 
+impl SentBefore {
+    /// `may_be_untraced` says that the row was scheduled, as a replayed one is, or that it has met a crash.
+    pub fn of(was_tried: bool, may_be_untraced: bool) -> Self {
+        match (was_tried, may_be_untraced) {
+            (true, _) => Self::Yes,
+            (false, true) => Self::Perhaps,
+            (false, false) => Self::No,
+        }
+    }
+}
+
 /// Stored rows and receivers know copies by these bytes, so they must be the same in all releases.
 fn digest(parent: Uuid, recipient: &str) -> [u8; 16] {
     let hash = Sha256::new().chain_update(parent.as_bytes()).chain_update(recipient).finalize();

@@ -69,6 +69,8 @@ use crate::{
 pub(crate) enum Command {
     /// A registration with its lanes, or more lanes under the same one. See [`Scheduler::own`].
     Own { fence: Fence, lanes: LaneSet, in_recovery: LaneSet, checked: LaneSet },
+    /// These lanes will come with an [`Own`](Self::Own). Some were those of a crashed worker with the same routes.
+    Taken { lanes: LaneSet, from_same_routes: LaneSet },
     /// Answered by a [`Report::Drained`] for each lane, as soon as nothing of it is in flight or [in doubt](kept_lanes).
     Drain(LaneSet),
     /// Stop everything, write nothing. Answered with the deliveries that are not written.
@@ -383,6 +385,7 @@ impl Dispatcher {
                 self.scheduler.own(lanes, in_recovery, checked, now);
                 self.schedule.look_now(now);
             }
+            Command::Taken { lanes, from_same_routes } => self.scheduler.expect_lanes(lanes, from_same_routes),
             Command::Drain(lanes) => {
                 self.scheduler.drain(lanes, now);
                 // These lanes must not count as checked when they come back from a worker with other routes.

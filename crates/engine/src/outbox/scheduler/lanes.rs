@@ -11,6 +11,8 @@ pub struct Lanes {
     inherited: LaneSet,
     /// Their last owner had the same routes, so it has sent no row that needs copies.
     with_same_routes: LaneSet,
+    /// The same for lanes that are taken, and not gained yet.
+    expected_with_same_routes: LaneSet,
     /// Outcomes to write until each lane has recovered.
     recovery_left: [u32; 64],
 }
@@ -25,6 +27,7 @@ impl Lanes {
             in_recovery: none,
             inherited: none,
             with_same_routes: none,
+            expected_with_same_routes: none,
             recovery_left: [0; 64],
         }
     }
@@ -54,9 +57,16 @@ impl Lanes {
         self.in_recovery.union(self.inherited).minus(self.with_same_routes)
     }
 
+    pub(super) fn expect(&mut self, lanes: LaneSet, from_same_routes: LaneSet) {
+        let others = self.expected_with_same_routes.minus(lanes);
+        self.expected_with_same_routes = others.union(from_same_routes.intersect(lanes));
+    }
+
     /// Each lane that is `in_recovery` stays so for this number of `outcomes`.
     pub(super) fn gain(&mut self, lanes: LaneSet, in_recovery: LaneSet, checked: LaneSet, outcomes: u32) {
-        self.with_same_routes = self.with_same_routes.minus(lanes).union(checked.intersect(lanes));
+        let same = checked.union(self.expected_with_same_routes).intersect(lanes);
+        self.with_same_routes = self.with_same_routes.minus(lanes).union(same);
+        self.expected_with_same_routes = self.expected_with_same_routes.minus(lanes);
         in_recovery.iter().for_each(|lane| self.recovery_left[usize::from(lane)] = outcomes);
         self.in_recovery = self.in_recovery.union(in_recovery);
         self.inherited = self.inherited.union(in_recovery);

@@ -144,6 +144,11 @@ impl Scheduler {
         self.share_lanes(now);
     }
 
+    /// Takes note of lanes that it will [own](Self::own), and of those whose crashed owner had the same routes.
+    pub fn expect_lanes(&mut self, lanes: LaneSet, from_same_routes: LaneSet) {
+        self.lanes.expect(lanes, from_same_routes);
+    }
+
     /// Starts nothing of these lanes any more. [`Action::Drained`] says when they can be given away.
     pub fn drain(&mut self, lanes: LaneSet, now: Instant) {
         self.lanes.drain(lanes);

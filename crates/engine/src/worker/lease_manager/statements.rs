@@ -134,6 +134,7 @@ impl Statements {
     async fn take(&mut self, fence: &Fence, table: Scope, wanted: &[Take]) -> Result<Response, Fault> {
         let taken = self.store.take(fence, table, wanted).await?;
         if table == Scope::Outbox {
+            self.tell(Command::Taken { lanes: taken, from_same_routes: self.health.abandoned_by_same_routes });
             if let Some(former) = &mut self.former {
                 former.write_deliveries(&*self.store, fence, wanted, taken).await;
             }

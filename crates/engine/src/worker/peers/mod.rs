@@ -47,19 +47,24 @@ impl Peers {
 
     /// What the other workers with the routes of the worker `name` have checked, also those that have crashed.
     pub fn checked_by_same_routes(&self, ownership: &LaneOwnership, name: &str) -> Vec<CheckedTerms> {
-        let hash = |row: &WorkerRow| row.config.rsplit('/').next().map(str::to_owned);
-        let own = ownership.workers.iter().find(|row| row.worker == name).and_then(hash);
         let terms = |row: &WorkerRow| match self.records.get(&row.worker) {
             Some((_, record)) => Some(record.checked_terms.clone()),
             None => Some(serde_json::from_str::<WorkerRecord>(row.health.as_ref()?).ok()?.checked_terms),
         };
-        ownership.workers.iter().filter(|row| row.worker != name && hash(row) == own).filter_map(terms).collect()
+        let others = ownership.workers.iter().filter(|row| row.worker != name && has_routes_of(ownership, row, name));
+        others.filter_map(terms).collect()
     }
 
     /// Those that have passed their rollout check.
     pub fn running(&self) -> impl Iterator<Item = &WorkerRecord> {
         self.all().filter(|it| !it.rollout.is_candidate)
     }
+}
+
+/// Whether the routes of a worker have the same hash as those of the worker `name`.
+pub(super) fn has_routes_of(ownership: &LaneOwnership, worker: &WorkerRow, name: &str) -> bool {
+    let own = ownership.workers.iter().find(|row| row.worker == name);
+    own.is_some_and(|own| own.config.rsplit('/').next() == worker.config.rsplit('/').next())
 }
 
 /// Returns the late messages in the records of all live workers.

@@ -49,6 +49,9 @@ pub struct WorkerRecord {
     pub throttles: BTreeMap<String, CountsByScope>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub checked_terms: CheckedTerms,
+    /// It may have taken over lanes from a crashed worker with other or unknown routes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_met_other_crash: bool,
     #[serde(flatten)]
     pub figures: Figures,
     #[serde(flatten)]

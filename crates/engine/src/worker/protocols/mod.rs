@@ -11,6 +11,7 @@
 
 mod checked;
 mod connections;
+mod crashes;
 mod delays;
 mod figures;
 mod findings;
@@ -106,6 +107,8 @@ pub(super) struct Protocols {
     figures: FigureCounter,
     /// The lanes of the outbox that need no [check](checked) if this worker starts on them before its next read of the lanes.
     pub checked_lanes: LaneSet,
+    /// The lanes of the outbox that a [crashed worker](crashes) with the same routes had at the last read.
+    pub abandoned_by_same_routes: LaneSet,
     /// The time by which decisions are made. It stands still without reads of the lanes, so an outage of the database ends nothing.
     clock: Duration,
     /// The same for the rollout check. A slow database slows it down, because lanes and messages come later too.
@@ -154,6 +157,7 @@ impl Protocols {
             limits: Limits::new(&config),
             figures,
             checked_lanes: LaneSet::EMPTY,
+            abandoned_by_same_routes: LaneSet::EMPTY,
             clock: Duration::ZERO,
             check_clock: Duration::ZERO,
             assessed_at: Instant::now(),
@@ -216,6 +220,9 @@ impl Protocols {
         }
         own.figures = self.figures.count(&self.own.figures, &self.config, self.peers.is_empty(), now);
         if self.config.routes_in_database() {
+            let abandoned = crashes::abandoned(ownership, name);
+            self.abandoned_by_same_routes = abandoned.by_same_routes;
+            own.has_met_other_crash |= !abandoned.by_others.is_empty();
             let of_others = self.peers.checked_by_same_routes(ownership, name);
             let known = of_others.iter().chain([&self.own.checked_terms]);
             (own.checked_terms, self.checked_lanes) =

@@ -163,13 +163,9 @@ impl Router {
 
 /// Only a route with one destination leaves an attempt, a crash or a destination in a row.
 fn sent_before(row: &FoundRow, after_crash: LaneSet) -> SentBefore {
-    if row.version.attempt > 0 || row.crashes > 0 || row.destination.as_deref().is_some_and(|to| to != DROPPED) {
-        SentBefore::Yes
-    } else if row.is_scheduled || after_crash.contains(row.lane) {
-        SentBefore::Perhaps
-    } else {
-        SentBefore::No
-    }
+    let was_tried =
+        row.version.attempt > 0 || row.crashes > 0 || row.destination.as_deref().is_some_and(|to| to != DROPPED);
+    SentBefore::of(was_tried, row.is_scheduled || after_crash.contains(row.lane))
 }
 
 fn no_route(topic: &str, child_of: Option<&str>) -> String {
