@@ -23,7 +23,7 @@ use queuebox_core::{
     routing::Router,
 };
 
-use super::{divided_read, expiry::PAGE, routing::Routes};
+use super::{divided_read, expiry::PAGE, moves::Mover, routing::Routes};
 
 /// Whether some of these outcomes are dead letters.
 pub fn has_dead_letter(settles: &[Settle]) -> bool {
@@ -31,13 +31,22 @@ pub fn has_dead_letter(settles: &[Settle]) -> bool {
 }
 
 /// A poll of the store, with the dead letters of its queues.
-pub async fn poll(store: &dyn Store, fence: &Fence, settles: &[Settle], read: &Read) -> Result<Polled, Fault> {
+pub(super) async fn poll(
+    store: &dyn Store,
+    mover: &Mover,
+    fence: &Fence,
+    settles: &[Settle],
+    read: &Read,
+) -> Result<Polled, Fault> {
     // The router may dead-letter a row of a queue that is being read. One statement would show it neither as pending nor as dead.
     let writes_first = !read.queues.is_empty() && has_dead_letter(settles);
     let (mut lost, settles) =
         if writes_first { (store.poll(fence, settles, None).await?.lost, &[][..]) } else { (Vec::new(), settles) };
     let keys = || read.queues.iter().map(|queue| &*queue.key).collect();
-    let before = dead_letters(store, keys()).await?;
+    let mut before = dead_letters(store, keys()).await?;
+    if mover.pass_dead_letters(&before).await? {
+        before = dead_letters(store, keys()).await?;
+    }
     let mut polled = divided_read::poll(store, fence, settles, read).await?;
     polled.lost.append(&mut lost);
     polled.dead_letters = dead_letters(store, keys()).await?;

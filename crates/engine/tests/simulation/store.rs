@@ -591,7 +591,7 @@ impl MessageHistory for Line {
     }
 
     async fn set_destinations(&self, _: &[Uuid], _: Option<&str>) -> Result<(), Fault> {
-        unreachable!("only users replay rows")
+        unreachable!("no world replays rows, or replaces a destination that holds keys")
     }
 
     async fn entry(&self, _: Scope, _: Uuid, _: u64) -> Result<Option<HistoryEntry>, Fault> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use queuebox_testkit::Signal;
+use queuebox_testkit::{Answer, Signal};
 use serde_json::json;
 
 use crate::{
@@ -151,5 +151,53 @@ async fn the_copy_for_an_endpoint_stays_with_that_endpoint_on_postgres() {
         assert_eq!(numbers_at(&world, id), [0, 7, 14, 21, 28, 35]);
     }
     assert_eq!((numbers_at(&world, "done"), arrived(&world, "/events")), (vec![35], vec![35]));
+    world.finish().await;
+}
+
+/// Returns a stopped world in which the first of ten messages is a dead letter at `old`, and the others wait for it.
+async fn held_at_old(on_sent: &str) -> World {
+    let world = World::on(Kind::Postgres).await.relay(json!({ "outbox": { "onSent": on_sent } }));
+    let holding = json!({ "onDeadLetter": "HoldKey" });
+    let world = routed_to(routed_to(world, &["new"], false), &["old"], false);
+    let world = ["receiver", "old", "new"].iter().fold(world, |world, name| world.destination(name, holding.clone()));
+    let world = world.destination("old", json!({ "http": { "permanentStatuses": [422] } }));
+    world.receiver.answer_with(|request| Answer::status(if request.path() == "/old" { 422 } else { 200 }));
+    let worker = serve_ten(&world, 0).await;
+    wait_count(&world, "outbox WHERE state = 'dead'", 1).await;
+    stop(worker).await;
+    world
+}
+
+#[tokio::test]
+async fn a_dead_letter_holds_its_key_at_the_successor_on_postgres() {
+    for on_sent in ["Keep", "Delete"] {
+        let world = routed_to(held_at_old(on_sent).await, &["new"], false);
+        serve_ten(&world, 10).await;
+        wait_count(&world, "outbox WHERE state = 'dead' AND destination = 'new'", 1).await;
+        world.printed(&["dead-letters", "replay", "--destination", "new"]).await;
+        world.db.wait_row(OPEN, |row| row["n"] == 0).await;
+        for path in ["/events", "/new"] {
+            assert_eq!(arrived(&world, path), Vec::from_iter(0..20), "{path}, {on_sent}");
+        }
+        world.finish().await;
+    }
+}
+
+#[tokio::test]
+async fn the_dead_letters_of_a_removed_destination_hold_no_other_on_postgres() {
+    let world = routed_to(held_at_old("Keep").await, &[], false);
+    serve_ten(&world, 10).await;
+    wait_count(&world, "outbox WHERE state = 'dead' AND destination = 'old'", 10).await;
+    world.finish().await;
+}
+
+#[tokio::test]
+async fn a_replayed_copy_whose_original_is_deleted_moves_with_the_others_on_postgres() {
+    let world = held_at_old("Delete").await;
+    world.printed(&["dead-letters", "replay", "--destination", "old"]).await;
+    let world = routed_to(world, &["new"], false);
+    world.start().await;
+    wait_count(&world, "outbox", 0).await;
+    assert_eq!((arrived(&world, "/new"), arrived(&world, "/events")), ((0..10).collect(), (0..10).collect()));
     world.finish().await;
 }

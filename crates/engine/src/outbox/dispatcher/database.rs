@@ -138,7 +138,7 @@ impl Dispatcher {
 
     fn execute(&self, fence: Fence, mut statement: Statement) -> Call {
         let (store, poll_time) = (self.parts.store.clone(), self.parts.metrics.poll.clone());
-        let config = self.parts.config.clone();
+        let (config, mover) = (self.parts.config.clone(), self.mover.clone());
         let max_age = config.shortest_max_age();
         let call = async move {
             if let Err(fault) = statement.questions.answer(&*store, &fence).await {
@@ -158,7 +158,7 @@ impl Dispatcher {
                         changes::follow_triggers(&*store, &config).await;
                     }
                     let polled = match read {
-                        Some(read) if config.holds_keys() => holds::poll(&*store, &fence, settles, read).await,
+                        Some(read) if config.holds_keys() => holds::poll(&*store, &mover, &fence, settles, read).await,
                         Some(read) => divided_read::poll(&*store, &fence, settles, read).await,
                         None => store.poll(&fence, settles, None).await,
                     };

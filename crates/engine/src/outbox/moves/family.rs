@@ -23,6 +23,8 @@ const PAGE: u32 = 1_000;
 
 pub struct Family {
     pub parent_id: Uuid,
+    /// The state of the copies that are to move.
+    state: State,
     /// The oldest first.
     pub copies: Vec<HistoryRow>,
     /// The destinations that have got a copy. `None` if copies may have been deleted without a trace.
@@ -35,7 +37,12 @@ pub struct Family {
 
 impl Family {
     /// Reads the parent first, so that the copies show each move that its note has.
-    pub async fn read(history: &dyn MessageHistory, parent_id: Uuid, on_sent: OnSent) -> Result<Self, Fault> {
+    pub async fn read(
+        history: &dyn MessageHistory,
+        parent_id: Uuid,
+        on_sent: OnSent,
+        state: State,
+    ) -> Result<Self, Fault> {
         let parent = rows(history, vec![parent_id]).await?.pop();
         // A copy for a destination with endpoints may have copies of its own.
         let original = rows(history, Vec::from_iter(parent.iter().filter_map(|row| row.parent_id))).await?.pop();
@@ -51,6 +58,7 @@ impl Family {
         let earlier = original.as_ref().and_then(note_of).into_iter().flat_map(|note| note.destinations);
         Ok(Self {
             parent_id,
+            state,
             recorded: recorded.map(|names| names.into_iter().chain(earlier).collect()),
             has_moved: parent.as_ref().and_then(note_of).is_some_and(|note| note.has_moved),
             is_addressed: parent.is_some_and(|row| row.endpoint().is_some()),
@@ -58,14 +66,9 @@ impl Family {
         })
     }
 
-    /// Whether it is known which destinations have had the message.
-    pub fn is_complete(&self) -> bool {
-        self.recorded.is_some()
-    }
-
-    /// The copies that wait for a destination that has left their route.
+    /// The copies that are to move, because their destination has left their route.
     pub fn stranded<'a, R: Router + ?Sized>(&'a self, routes: &'a R) -> impl Iterator<Item = &'a HistoryRow> {
-        self.copies.iter().filter(|copy| copy.state == State::Pending && is_stranded(copy, routes))
+        self.copies.iter().filter(|copy| copy.state == self.state && is_stranded(copy, routes))
     }
 
     /// The destinations that have had the message, or whose copy is not stranded. A rename leaves the former name in the
@@ -81,20 +84,26 @@ impl Family {
         names.map(|name| routes.current_name(name).to_owned()).collect()
     }
 
-    /// Who gets a stranded copy, as the column `destination`. `served` are the destinations that need none.
+    /// Who gets a stranded copy, as the column `destination`. The [`served`](Self::served) destinations need none, and
+    /// neither do the [`companions`]. Nobody gets it if both are unknown.
     pub fn successors<R: Router + ?Sized>(
         &self,
         routes: &R,
         route: Rule<'_>,
         copy: &HistoryRow,
         served: &BTreeSet<String>,
+        companions: Option<&BTreeSet<String>>,
     ) -> Vec<String> {
+        if self.recorded.is_none() && companions.is_none() {
+            return Vec::new();
+        }
         let has_copy = |wanted: Recipient<'_>| {
             let is_for_it = |other: &HistoryRow| {
                 let Recipient { name, endpoint } = recipient(other);
                 endpoint == wanted.endpoint && routes.current_name(name) == wanted.name
             };
             served.contains(wanted.name)
+                || companions.is_some_and(|names| names.contains(wanted.name))
                 || self.copies.iter().any(is_for_it)
                 || (self.is_addressed && wanted.endpoint.is_none())
         };
@@ -103,7 +112,7 @@ impl Family {
     }
 }
 
-/// Returns the destinations that were in a route together with `departed`, when the last message was copied for it.
+/// Returns the destinations that were in a route together with `departed`, by the newest copy in this state that tells.
 ///
 /// They are no successors, even if they joined too late for an older copy. They have had later messages of its key.
 pub async fn companions<R: Router + Sync + ?Sized>(
@@ -112,8 +121,9 @@ pub async fn companions<R: Router + Sync + ?Sized>(
     on_sent: OnSent,
     route: usize,
     departed: &str,
-) -> Result<BTreeSet<String>, Fault> {
-    let filter = HistoryFilter { states: vec![State::Pending], ..HistoryFilter::default() };
+    state: State,
+) -> Result<Option<BTreeSet<String>>, Fault> {
+    let filter = HistoryFilter { states: vec![state], ..HistoryFilter::default() };
     let is_of_route = |row: &HistoryRow| routes.candidates(topic(row), None).any(|rule| rule.index == route);
     let mut after = None;
     loop {
@@ -121,23 +131,23 @@ pub async fn companions<R: Router + Sync + ?Sized>(
         let alike =
             page.iter().filter(|row| recipient(row).name == departed && is_of_route(row) && is_stranded(row, routes));
         let mut parents = rows(history, alike.filter_map(|row| row.parent_id).collect()).await?;
-        parents.retain(|parent| note_of(parent).is_none_or(|note| !note.has_moved));
+        parents.retain(|parent| note_of(parent).map_or(on_sent != OnSent::Delete, |note| !note.has_moved));
         if let Some(newest) = parents.iter().max_by_key(|parent| parent.sequence) {
-            let family = Family::read(history, newest.id, on_sent).await?;
+            let family = Family::read(history, newest.id, on_sent, state).await?;
             // Another worker has moved or ended that copy meanwhile, so this page is read again.
             if family.has_moved || !family.stranded(routes).any(|copy| recipient(copy).name == departed) {
                 continue;
             }
-            return Ok(family.served(routes));
+            return Ok(Some(family.served(routes)));
         }
         if page.len() < PAGE as usize {
-            return Ok(BTreeSet::new());
+            return Ok(None);
         }
         after = page.last().map(HistoryRow::place_by_sequence);
     }
 }
 
-async fn rows(history: &dyn MessageHistory, ids: Vec<Uuid>) -> Result<Vec<HistoryRow>, Fault> {
+pub async fn rows(history: &dyn MessageHistory, ids: Vec<Uuid>) -> Result<Vec<HistoryRow>, Fault> {
     if ids.is_empty() {
         return Ok(Vec::new());
     }

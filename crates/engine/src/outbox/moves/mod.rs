@@ -6,18 +6,15 @@
 //! A copy keeps its row and its id, so a receiver behind both names recognizes a repeat. Nothing about earlier routes is
 //! remembered, so a revert is a change like any other.
 
+mod dead_letters;
 mod family;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use queuebox_core::{
     Fault, Uuid,
     expansion::ExpansionNote,
-    message::{DeadCode, OutboxRow},
+    message::{DeadCode, OutboxRow, State},
     ports::{
         MessageHistory, Store,
         endpoints::Recipient,
@@ -54,12 +51,9 @@ pub async fn successors_of<R: Router + Sync + ?Sized>(
 ) -> Result<Option<Vec<String>>, Fault> {
     let route = routes.decided_route(topic(copy), None).filter(|_| is_stranded(copy, routes));
     let Some((route, parent_id)) = route.zip(copy.parent_id) else { return Ok(None) };
-    let family = Family::read(history, parent_id, on_sent).await?;
-    if !family.is_complete() {
-        return Ok(Some(Vec::new()));
-    }
-    let companions = companions(history, routes, on_sent, route.index, recipient(copy).name).await?;
-    Ok(Some(family.successors(routes, route, copy, &(&family.served(routes) | &companions))))
+    let family = Family::read(history, parent_id, on_sent, State::Pending).await?;
+    let companions = companions(history, routes, on_sent, route.index, recipient(copy).name, State::Pending).await?;
+    Ok(Some(family.successors(routes, route, copy, &family.served(routes), companions.as_ref())))
 }
 
 /// The `last_error` of a stranded copy that goes nowhere.
@@ -71,15 +65,23 @@ pub(super) fn without_successor(topic: &str, destination: &str) -> String {
     ))
 }
 
-/// The [`companions`] of a destination in the route with this index, and when they were read.
-type KnownCompanions = BTreeMap<(usize, String), (BTreeSet<String>, Instant)>;
+/// The result of a search for [`companions`].
+struct KnownCompanions {
+    route: usize,
+    departed: String,
+    state: State,
+    names: Option<BTreeSet<String>>,
+    read_at: Instant,
+}
 
 /// Decides for the router of a worker what becomes of stranded copies.
 pub(super) struct Mover {
     relay: Arc<RelayConfig>,
     store: Arc<dyn Store>,
     lookups: Semaphore,
-    companions: Mutex<KnownCompanions>,
+    companions: Mutex<Vec<KnownCompanions>>,
+    /// The stranded dead letters that have no successor.
+    staying: parking_lot::Mutex<foldhash::HashSet<Uuid>>,
     /// The destinations between which the log has reported moves.
     reported: parking_lot::Mutex<BTreeSet<(String, String)>>,
 }
@@ -91,6 +93,7 @@ impl Mover {
             store,
             lookups: Semaphore::new(LOOKUPS_MAX),
             companions: Mutex::default(),
+            staying: Default::default(),
             reported: Default::default(),
         }
     }
@@ -127,24 +130,25 @@ impl Mover {
             return Ok(Decision::Outdated);
         };
         let (relay, rule) = (&*self.relay, self.relay.routes[route].rule(route));
-        let family = Family::read(&*self.store, parent_id, relay.outbox.on_sent).await?;
+        let family = Family::read(&*self.store, parent_id, relay.outbox.on_sent, State::Pending).await?;
         let mut stranded = Vec::from_iter(family.stranded(relay));
         stranded.sort_by_key(|copy| copy.id != row.id);
         if stranded.first().is_none_or(|copy| copy.id != row.id || copy.destination != row.destination) {
             return Ok(Decision::Outdated);
         }
         let served = family.served(relay);
-        let mut successors = Vec::with_capacity(stranded.len());
-        for copy in stranded.into_iter().filter(|_| family.is_complete()) {
-            let companions = self.companions(route, recipient(copy).name).await?;
-            successors.push((copy.id, family.successors(relay, rule, copy, &(&served | &companions))));
+        let (mut successors, mut destinations) = (Vec::with_capacity(stranded.len()), served.clone());
+        for copy in stranded {
+            let companions = self.companions(route, recipient(copy).name, State::Pending).await?;
+            successors.push((copy.id, family.successors(relay, rule, copy, &served, companions.as_ref())));
+            // Only they may tell who has had the message.
+            destinations.extend(companions.into_iter().flatten().filter(|name| rule.destinations.contains(name)));
         }
         if successors.first().is_none_or(|(_, own)| own.is_empty()) {
             return Ok(Decision::Dead(without_successor(&row.topic, from)));
         }
         let Assignment { moved, merged, added } = assign(&family, &successors);
         let may_repeat = served.iter().any(|name| !rule.destinations.contains(name));
-        let mut destinations = served;
         destinations.extend(moved.iter().chain(&added).map(|copy| Recipient::parse(&copy.destination).name.to_owned()));
         let note = ExpansionNote { destinations, has_moved: true }.to_string();
         let (position, version) = (row.position(), row.version());
@@ -152,15 +156,15 @@ impl Mover {
         Ok(Decision::Move { change: Box::new(change), may_repeat })
     }
 
-    async fn companions(&self, route: usize, departed: &str) -> Result<BTreeSet<String>, Fault> {
+    async fn companions(&self, route: usize, departed: &str, state: State) -> Result<Option<BTreeSet<String>>, Fault> {
         let mut known = self.companions.lock().await;
-        known.retain(|_, (_, read_at)| read_at.elapsed() < COMPANIONS_KEPT_FOR);
-        let key = (route, departed.to_owned());
-        if let Some((names, _)) = known.get(&key) {
-            return Ok(names.clone());
+        known.retain(|it| it.read_at.elapsed() < COMPANIONS_KEPT_FOR);
+        if let Some(found) = known.iter().find(|it| it.route == route && it.departed == departed && it.state == state) {
+            return Ok(found.names.clone());
         }
-        let names = companions(&*self.store, &*self.relay, self.relay.outbox.on_sent, route, departed).await?;
-        known.insert(key, (names.clone(), Instant::now()));
+        let names = companions(&*self.store, &*self.relay, self.relay.outbox.on_sent, route, departed, state).await?;
+        let departed = departed.to_owned();
+        known.push(KnownCompanions { route, departed, state, names: names.clone(), read_at: Instant::now() });
         Ok(names)
     }
 }
