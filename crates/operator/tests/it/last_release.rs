@@ -1,12 +1,16 @@
 //! This operator takes over from that of the last release.
 
+use std::sync::Arc;
+
 use queuebox_api::Kind;
 use queuebox_testkit::{self as testkit, Process};
 use serde_json::{Value, json};
 
 use crate::{
     last_good::running,
+    scaling::FakeWorker,
     support::{PATIENCE, World, condition, shop_relay},
+    upgrading::{kubelet, rolled_out},
 };
 
 async fn install(world: &World, definition: Value) {
@@ -18,19 +22,23 @@ async fn install(world: &World, definition: Value) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_relay_of_the_last_release_gets_the_new_workers_and_later_changes() {
     let program = testkit::last_release();
-    let world = World::on(testkit::private_kubernetes().await).await;
+    let world = Arc::new(World::on(testkit::private_kubernetes().await).await);
+    let fake = FakeWorker::start().await;
+    fake.delivers();
     let (_, definitions, _) = Process::program(&program).args(["generate", "crds"]).run(PATIENCE).await;
     for definition in queuebox_api::yaml::read(&definitions) {
         install(&world, definition.unwrap().value).await;
     }
     let kafka = |topic: &str| json!({"kafka": {"bootstrapServers": "k:9093", "topic": topic, "tls": {}}});
     world.apply("Destination", "out", kafka("orders")).await;
-    world.apply("Relay", "shop", shop_relay(json!({}))).await;
+    world.apply("Relay", "shop", shop_relay(json!({"http": {"managementPort": fake.port}}))).await;
     let old = Process::program(&program)
         .args(["operator", "--worker-image", "queuebox/queuebox:old", "--listen", "127.0.0.1:0"])
         .args(["--namespace", &world.namespace, "--lease-namespace", &world.namespace])
         .env("KUBECONFIG", world.kubernetes.kubeconfig())
         .spawn();
+    let pods = kubelet(world.clone());
+    rolled_out(&world, "shop", 1, |pod| pod["containers"][0]["image"] == "queuebox/queuebox:old").await;
     let before = running(&world).await;
     old.terminate(PATIENCE).await;
 
@@ -38,8 +46,7 @@ async fn a_relay_of_the_last_release_gets_the_new_workers_and_later_changes() {
         install(&world, queuebox_api::crd::crd(kind)).await;
     }
     let operator = world.operator().await;
-    let is_upgraded = |it: &Value| it["spec"]["template"]["spec"]["containers"][0]["image"] == "queuebox/queuebox:test";
-    world.until("deployments", "shop-relay", "it has the new image", is_upgraded).await;
+    rolled_out(&world, "shop", 1, |pod| pod["containers"][0]["image"] == "queuebox/queuebox:test").await;
     assert_eq!(running(&world).await, before);
 
     world.apply("Destination", "out", kafka("invoices")).await;
@@ -47,5 +54,7 @@ async fn a_relay_of_the_last_release_gets_the_new_workers_and_later_changes() {
     testkit::eventually("the workers get the change", PATIENCE, has_change).await;
     let relay = world.existing("relays", "shop").await;
     assert_eq!(condition(&relay, "Stalled").unwrap()["status"], "False", "{relay}");
+    assert!(!pods.is_finished(), "the Relay has been without a ready worker");
+    pods.abort();
     operator.stop().await;
 }

@@ -56,7 +56,7 @@ fn status_of(pod: &Value) -> Value {
 }
 
 /// Ends only if a Relay that has had a ready pod has none, and returns its name.
-fn kubelet(world: Arc<World>) -> JoinHandle<String> {
+pub fn kubelet(world: Arc<World>) -> JoinHandle<String> {
     tokio::spawn(async move {
         let mut served = BTreeSet::new();
         loop {
@@ -85,7 +85,7 @@ async fn install(world: &World, tag: &str) -> Operator {
 }
 
 /// Waits until the Relay has this number of pods, all of them ready and current.
-async fn rolled_out(world: &World, relay: &str, replicas: i64, is: impl Fn(&Value) -> bool) {
+pub async fn rolled_out(world: &World, relay: &str, replicas: i64, is: impl Fn(&Value) -> bool) {
     let is_done = |it: &Value| {
         let has_all =
             ["replicas", "updatedReplicas", "readyReplicas"].iter().all(|field| it["status"][field] == replicas);
