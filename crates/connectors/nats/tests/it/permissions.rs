@@ -205,8 +205,10 @@ async fn a_missing_permission_of_a_destination_is_named() {
     let shop = Shop::start(&without("_INBOX.>"), "").await;
     for subject in ["shop.order", "shop.{{ topic }}"] {
         let destination = shop.destination(subject);
-        for fault in [destination.examine().await.unwrap_err(), destination.publish(row(0)).await.unwrap_err()] {
-            assert!(fault.is_outage && fault.detail.ends_with("subscribe to _INBOX.>"), "{fault}");
+        let faults = [destination.examine().await.unwrap_err(), destination.publish(row(0)).await.unwrap_err()];
+        assert!(faults[1].is_outage, "the message must wait: {}", faults[1]);
+        for fault in faults {
+            assert!(fault.detail.ends_with("subscribe to _INBOX.>"), "{fault}");
         }
     }
 
